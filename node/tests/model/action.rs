@@ -28,6 +28,8 @@ pub(crate) enum Device {
     Modern,
 }
 
+pub(crate) const DEVICES: [Device; 2] = [Device::Classic, Device::Modern];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
     Read,
@@ -43,6 +45,11 @@ pub(crate) enum Chat {
 }
 
 impl Chat {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let direct = (0..USERS).flat_map(|one| (one..USERS).map(move |other| Self::Direct(one, other)));
+        direct.chain([PRIVATE, OPEN].map(Self::Room))
+    }
+
     pub(crate) fn between(one: User, other: User) -> Self {
         Self::Direct(one.min(other), one.max(other))
     }
@@ -73,20 +80,39 @@ pub(crate) enum Text {
 pub(crate) enum Action {
     Connect(User, Device),
     Disconnect(User, Device),
+    /// Registers a third device for push notifications, and leaves it offline.
+    RegisterPush(User),
     /// Connects the device first if necessary.
     As(User, Device, Request),
     Api(Role, Call),
+    /// Only in the histories that check convergence.
+    Fault(Fault),
+}
+
+/// A site is a data centre or a federated cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// Sets a site's wall clock ahead by so many seconds, and corrects all others.
+    Skew(usize, i64),
+    Cut(usize, usize),
+    /// Ends all cuts, and waits until the sites agree.
+    Heal,
 }
 
 impl Action {
     /// Returns the message that it refers to.
     pub(crate) fn target(self) -> Option<Marker> {
-        use Request::{Burn, Download, Edit, MarkRead, React, Revoke};
+        use Request::{Burn, Download, Edit, MarkRead, MuteChat, React, Revoke};
         match self {
             Self::As(
                 _,
                 _,
-                Edit(target) | React(target) | Revoke(target) | Burn(target) | MarkRead(target)
+                Edit(target)
+                | React(target)
+                | Revoke(target)
+                | Burn(target)
+                | MarkRead(target)
+                | MuteChat(target, _)
                 | Download(target),
             )
             | Self::Api(_, Call::DeleteMessage(target)) => Some(target),
@@ -101,17 +127,25 @@ pub(crate) enum Request {
     AddFriend(User, Text),
     RemoveFriend(User),
     Block(User),
-    /// With a room, a direct message is private between two of its members.
+    /// Quotes the conversation's previous message. With a room, a direct message is private between two of its members.
     Send(Chat, Option<RoomNumber>),
+    /// Sends a transient message.
+    Stream(Chat, Option<RoomNumber>),
+    Type(Chat),
     Edit(Marker),
     React(Marker),
     /// Carries a text, as when a client sends back a copy of the message.
     Revoke(Marker),
     Burn(Marker),
     MarkRead(Marker),
+    /// Sets the user's preference `muted` for the conversation of a message.
+    MuteChat(Marker, bool),
     Download(Marker),
     History(Chat),
+    Receipts(Chat),
     List,
+    /// Reads what an export holds besides the list and the histories: friends, blocks, rooms and their leaders.
+    Export,
     In(RoomNumber, RoomRequest),
 }
 

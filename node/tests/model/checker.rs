@@ -1,29 +1,29 @@
 //! Runs a history on the model and on real nodes, and compares them after every step.
 
-use crate::action::{Action, Call, Chat, Device, Marker, Request, Role, RoomRequest, Step, USERS, User};
+use crate::action::{
+    Action, Call, Chat, DEVICES, Device, Marker, Request, Role, RoomRequest, Step, USERS, User,
+};
 use crate::driver::{Driver, Received, markers};
 use crate::rules::Denial;
+use crate::signals::{Expected, Signal};
 use crate::state::Model;
 use crate::subject::Subject;
-use crate::support::{PATIENCE, http};
+use crate::support::{PATIENCE, virtual_time};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tim_core::conversation::ConversationState;
-use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
-use tim_core::placement;
-use tim_store::EntriesAfter;
-use tim_wire::extension::{TimConversation, TimResponse};
-use tim_wire::{Encoding, TimMessage, WireStruct as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-const DEVICES: [Device; 2] = [Device::Classic, Device::Modern];
 /// Virtual time passes only once the nodes are idle.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a frame may take, in virtual time.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long accounts and read positions may take to reach the other data centre, in virtual time.
 const REPLICATION_DELAY: Duration = Duration::from_secs(2);
+/// Nodes pause for 100 ms after sending events or push notifications, and merge those of that time.
+const BATCH_PAUSE: Duration = Duration::from_millis(120);
+/// How long a node may take to decide that a message wakes no device.
+const PUSH_DELAY: Duration = Duration::from_secs(1);
 
 /// A difference between the model and the nodes.
 #[derive(Debug)]
@@ -45,14 +45,26 @@ pub(crate) use check;
 
 pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     let mut checker = Checker::start(subject).await;
+    checker.steps(history.iter().copied()).await?;
     // At the end, every user reads everything in every way.
-    let reads = devices().flat_map(|(user, device)| {
-        let reads = chats()
-            .map(Request::History)
-            .chain((device == Device::Modern).then_some(Request::List));
-        reads.map(move |request| (0, Action::As(user, device, request)))
-    });
-    checker.steps(history.iter().copied().chain(reads)).await?;
+    let used = BTreeSet::from_iter(checker.model.sent.values().map(|(chat, _)| *chat));
+    let read = BTreeSet::from_iter(checker.model.read.keys().map(|(_, chat)| *chat));
+    for (user, device) in devices() {
+        let mut reads = Vec::from_iter(used.iter().copied().map(Request::History));
+        match device {
+            Device::Classic => reads.push(Request::Export),
+            Device::Modern => {
+                reads.extend(read.iter().copied().map(Request::Receipts).chain([Request::List]))
+            }
+        }
+        checker
+            .steps(
+                reads
+                    .into_iter()
+                    .map(|request| (0, Action::As(user, device, request))),
+            )
+            .await?;
+    }
     checker.check_paths().await?;
     checker
         .check_rows(|marker| checker.model.texts.contains_key(&marker))
@@ -63,32 +75,33 @@ fn devices() -> impl Iterator<Item = (User, Device)> {
     (0..USERS).flat_map(|user| DEVICES.map(|device| (user, device)))
 }
 
-pub(crate) fn chats() -> impl Iterator<Item = Chat> {
-    let direct = (0..USERS).flat_map(|one| (one..USERS).map(move |other| Chat::Direct(one, other)));
-    direct.chain([Chat::Room(0), Chat::Room(1)])
-}
-
-fn marker_of(message: &TimMessage) -> Option<Marker> {
-    markers(&message.encode_payload(Encoding::Json)).pop()
-}
-
 pub(crate) struct Checker<'a> {
     pub(crate) driver: Driver<'a>,
     pub(crate) model: Model,
+    /// Until then, nodes may reuse the permission and the recipients of a transient message or a `typing` event.
+    cached_until: Instant,
 }
 
 impl<'a> Checker<'a> {
-    pub(crate) async fn start(subject: &'a Subject) -> Self {
-        let mut checker = Self {
-            driver: Driver::start(subject).await,
+    pub(crate) fn new(driver: Driver<'a>) -> Self {
+        Self {
+            driver,
             model: Model::new(),
-        };
+            cached_until: Instant::now(),
+        }
+    }
+
+    pub(crate) async fn start(subject: &'a Subject) -> Self {
+        let mut checker = Self::new(Driver::start(subject).await);
         checker.await_replication().await;
         // A device that logs in for the first time skips what the others have confirmed.
         for (user, device) in devices() {
             checker.driver.connect(user, device).await;
         }
         checker.await_replication().await;
+        // The creation of the rooms has caused events.
+        checker.drain(BATCH_PAUSE).await;
+        checker.driver.received.signals.clear();
         checker
     }
 
@@ -104,7 +117,7 @@ impl<'a> Checker<'a> {
         Ok(())
     }
 
-    fn is_replicated(&self) -> bool {
+    pub(crate) fn is_replicated(&self) -> bool {
         self.driver.subject.deployment.is_some()
     }
 
@@ -112,25 +125,6 @@ impl<'a> Checker<'a> {
         if self.is_replicated() {
             sleep(REPLICATION_DELAY).await;
         }
-    }
-
-    /// Waits until both data centres hold the same events of a conversation.
-    pub(crate) async fn await_events(&self, chat: Chat) -> Checked {
-        // The side that has received the newest event has a superset of the other's.
-        let heads = async |site| {
-            let state = self.state(site, chat).await;
-            (state.head, state.last_timestamp_ns)
-        };
-        let deadline = Instant::now() + PATIENCE;
-        while self.is_replicated() && heads(0).await != heads(1).await {
-            check!(
-                Instant::now() < deadline,
-                "convergence",
-                "the events of {chat:?} differ"
-            );
-            sleep(2 * POLL_INTERVAL).await;
-        }
-        Ok(())
     }
 
     async fn step(&mut self, marker: Marker, action: Action) -> Checked {
@@ -147,6 +141,10 @@ impl<'a> Checker<'a> {
             self.chat_of(action).filter(|_| stores_nothing),
         );
         let head = self.head(unchanged).await;
+        let expected = match denial {
+            None => Expected::of(&self.model, &next, (marker, action), &self.driver.mids),
+            Some(_) => Expected::default(),
+        };
         let before = std::mem::replace(&mut self.model, next);
         match action {
             Action::Connect(user, device) => self.driver.connect(user, device).await,
@@ -156,6 +154,11 @@ impl<'a> Checker<'a> {
                 self.request(marker, (user, device), request, denial).await?;
             }
             Action::Api(role, call) => self.call(marker, role, call, denial).await?,
+            Action::RegisterPush(user) => {
+                sleep(PUSH_DELAY).await;
+                self.driver.register_push(user).await;
+            }
+            Action::Fault(_) => unreachable!("the model skips it"),
         }
         check!(
             head == self.head(unchanged).await,
@@ -166,10 +169,16 @@ impl<'a> Checker<'a> {
             self.await_events(chat).await?;
             sleep(POLL_INTERVAL).await;
         }
-        if let Action::As(_, _, Request::MarkRead(_)) = action {
+        if let Action::As(_, _, Request::MarkRead(_) | Request::MuteChat(..)) = action {
             self.await_replication().await;
         }
         self.await_delivery(marker, action).await?;
+        self.check_signals(action, &expected).await?;
+        self.check_visibility(&before)
+    }
+
+    /// No text has reached a device or a webhook that may see it neither before the step nor after it.
+    fn check_visibility(&mut self, before: &Model) -> Checked {
         for event in self.driver.subject.webhooks.take_events() {
             let event = event.to_string();
             let exists =
@@ -181,7 +190,6 @@ impl<'a> Checker<'a> {
                 "{event}"
             );
         }
-        self.driver.receive().await;
         let Received { markers, errors, .. } = std::mem::take(&mut self.driver.received);
         for (user, device, seen) in markers {
             let is_allowed = before.may_see(user, seen) || self.model.may_see(user, seen);
@@ -196,8 +204,62 @@ impl<'a> Checker<'a> {
         Ok(())
     }
 
+    /// Signals reach the online devices that the model names, and no others.
+    async fn check_signals(&mut self, action: Action, expected: &Expected) -> Checked {
+        let (mut due, mut allowed) = (BTreeSet::new(), BTreeSet::new());
+        for (&(user, signal), &is_due) in &expected.0 {
+            let receives = |device: &Device| match signal {
+                Signal::Wake => *device == Device::Modern,
+                _ => {
+                    self.driver.online.contains_key(&(user, *device))
+                        && (*device == Device::Modern || !signal.is_event())
+                }
+            };
+            for device in DEVICES.into_iter().filter(receives) {
+                allowed.insert((user, device, signal));
+                due.extend(is_due.then_some((user, device, signal)));
+            }
+        }
+        self.until(|received| due.is_subset(&received.signals)).await;
+        let is_muted = |chat| {
+            self.model
+                .wakeable
+                .iter()
+                .any(|user| self.model.muted_chats.contains(&(*user, chat)))
+        };
+        let pause = match action {
+            Action::As(_, _, Request::Send(chat, _)) if is_muted(chat) => PUSH_DELAY,
+            _ if allowed.is_empty() => Duration::ZERO,
+            _ => BATCH_PAUSE,
+        };
+        self.drain(pause).await;
+        let found = &self.driver.received.signals;
+        check!(
+            due.is_subset(found),
+            "delivery of signals",
+            "missing: {:?}",
+            &due - found
+        );
+        check!(
+            found.is_subset(&allowed),
+            "visibility of signals",
+            "unexpected: {:?}",
+            found - &allowed
+        );
+        Ok(())
+    }
+
+    /// Receives the frames that the nodes send within a time.
+    async fn drain(&mut self, time: Duration) {
+        if !time.is_zero() {
+            sleep(time).await;
+        }
+        virtual_time::settle();
+        self.driver.receive().await;
+    }
+
     /// Receives frames until a condition holds. Returns whether it does.
-    async fn until(&mut self, holds: impl Fn(&Received) -> bool) -> bool {
+    pub(crate) async fn until(&mut self, holds: impl Fn(&Received) -> bool) -> bool {
         let deadline = Instant::now() + FRAME_TIMEOUT;
         loop {
             self.driver.receive().await;
@@ -238,7 +300,19 @@ impl<'a> Checker<'a> {
         request: Request,
         denial: Option<Denial>,
     ) -> Checked {
+        let cached_millis = match request {
+            Request::Stream(..) => Some(1_050),
+            Request::Type(_) => Some(2_050),
+            _ => None,
+        };
+        if cached_millis.is_some() {
+            self.await_replication().await;
+            sleep_until(self.cached_until).await;
+        }
         let response = self.driver.send(&self.model, marker, caller, request).await;
+        if let (Some(millis), None) = (cached_millis, denial) {
+            self.cached_until = Instant::now() + Duration::from_millis(millis);
+        }
         let Some(denial) = denial else {
             let error = response.as_ref().and_then(|response| response.error.as_ref());
             check!(error.is_none(), "permission", "refused with {error:?}");
@@ -249,20 +323,7 @@ impl<'a> Checker<'a> {
                 "refused with {:?}",
                 self.driver.received.errors
             );
-            return match (request, response) {
-                (Request::History(chat), response) => self.check_history(caller.0, chat, response).await,
-                (Request::List, Some(response)) => {
-                    self.check_list(caller.0, response.conversations.unwrap_or_default())
-                }
-                (Request::Download(target), Some(response)) => {
-                    let path = response.attachment.unwrap().path;
-                    let found = self.download(caller.1, &path).await;
-                    check!(found == [target], "download", "the file holds {found:?}");
-                    self.driver.paths.push((caller.0, target, path));
-                    Ok(())
-                }
-                _ => Ok(()),
-            };
+            return self.check_response(caller, request, response).await;
         };
         let error = match response {
             Some(response) => response.error,
@@ -279,10 +340,15 @@ impl<'a> Checker<'a> {
         };
         check!(error.is_some(), "permission", "it was allowed");
         let code = error.as_ref().and_then(|error| error.code);
+        let expected = match denial {
+            Denial::NoSuchMessage => Some(4104),
+            Denial::Code(code) => Some(code),
+            _ => code,
+        };
         check!(
-            denial != Denial::NoSuchMessage || code == Some(4104),
-            "a hidden message is not found",
-            "{error:?}"
+            code == expected,
+            "error code",
+            "{error:?} instead of {expected:?}"
         );
         Ok(())
     }
@@ -339,195 +405,6 @@ impl<'a> Checker<'a> {
         Ok(())
     }
 
-    async fn download(&self, device: Device, path: &str) -> Vec<Marker> {
-        let port = self.driver.subject.sites[device as usize].client_port;
-        markers(&http::request(port, "GET", path, &[]).await.unwrap().1)
-    }
-
-    /// A download path ends with its user's access to the message.
-    async fn check_paths(&self) -> Checked {
-        for (user, target, path) in &self.driver.paths {
-            let message = self
-                .model
-                .messages
-                .get(target)
-                .filter(|_| !self.model.deleted.contains(user));
-            let is_readable = message.is_some_and(|message| self.model.can_read(*user, message));
-            for device in DEVICES {
-                check!(
-                    is_readable || self.download(device, path).await.is_empty(),
-                    "visibility of files",
-                    "user {user} can still download {target}"
-                );
-            }
-        }
-        Ok(())
-    }
-
-    /// A message keeps its ID and has its latest text. Only command 98 returns reactions.
-    async fn check_history(&mut self, user: User, chat: Chat, response: Option<TimResponse>) -> Checked {
-        let has_reactions = response.is_some();
-        let found: Vec<_> = match response {
-            Some(response) => response
-                .messages
-                .unwrap_or_default()
-                .into_iter()
-                .map(|item| {
-                    let reactions = item.reactions.into_iter().flatten();
-                    (
-                        item.message,
-                        reactions
-                            .flat_map(|reaction| markers(reaction.text.as_bytes()))
-                            .collect(),
-                    )
-                })
-                .collect(),
-            None => {
-                self.until(|received| !received.pages.is_empty()).await;
-                self.driver
-                    .received
-                    .pages
-                    .drain(..)
-                    .flatten()
-                    .map(|message| (message, BTreeSet::new()))
-                    .collect()
-            }
-        };
-        let (ids, found): (Vec<_>, Vec<_>) = found
-            .into_iter()
-            .map(|(message, reactions)| (message.id, (marker_of(&message), reactions)))
-            .unzip();
-        let (expected_ids, expected): (Vec<_>, Vec<_>) = self
-            .model
-            .history(user, chat)
-            .map(|(marker, message)| {
-                let reactions = message.reactions.values().copied().filter(|_| has_reactions);
-                (
-                    Some(marker as i64),
-                    (Some(message.text), reactions.collect::<BTreeSet<_>>()),
-                )
-            })
-            .unzip();
-        check!(found == expected, "history", "{found:?} instead of {expected:?}");
-        check!(
-            ids == expected_ids,
-            "every copy has the same ID",
-            "{ids:?} instead of {expected_ids:?}"
-        );
-        Ok(())
-    }
-
-    /// Order, previews and unread counts follow from the messages that the user can read.
-    fn check_list(&self, user: User, list: Vec<TimConversation>) -> Checked {
-        let position = |all: &[String], id: &String| all.iter().position(|one| one == id).unwrap();
-        let mut found = Vec::new();
-        for item in list {
-            let chat = match (&item.room, &item.peer) {
-                (Some(room), _) => Chat::Room(position(&self.driver.rooms, room)),
-                (None, peer) => Chat::between(user, position(&self.driver.accounts, peer.as_ref().unwrap())),
-            };
-            check!(
-                self.model.participants(chat).contains(&user),
-                "conversation list",
-                "it holds {chat:?}"
-            );
-            found.push((
-                chat,
-                item.preview.as_ref().and_then(marker_of),
-                item.unread as usize,
-            ));
-        }
-        let newest = chats().filter_map(|chat| self.model.history(user, chat).next());
-        let mut newest: Vec<_> = newest.collect();
-        newest.sort_by_key(|(marker, _)| std::cmp::Reverse(*marker));
-        let mut expected: Vec<_> = newest
-            .iter()
-            .map(|(_, message)| {
-                (
-                    message.chat,
-                    Some(message.text),
-                    self.model.unread(user, message.chat),
-                )
-            })
-            .collect();
-        // An open friend request takes the place of the preview.
-        let is_plain = |(chat, ..): &(Chat, _, _)| {
-            !chat
-                .peer_of(user)
-                .is_some_and(|peer| self.model.has_open_request(user, peer))
-        };
-        found.retain(|item| is_plain(item) && (item.1.is_some() || item.2 > 0));
-        expected.retain(is_plain);
-        check!(
-            found == expected,
-            "conversation list",
-            "{found:?} instead of {expected:?}"
-        );
-        Ok(())
-    }
-
-    /// A text that was refused, erased or replaced is in no entry and no annotation. A room that has ended keeps its rows.
-    pub(crate) async fn check_rows(&self, exists: impl Fn(Marker) -> bool) -> Checked {
-        let sites = &self.driver.subject.sites[usize::from(!self.is_replicated())..];
-        for (site, chat) in sites.iter().flat_map(|site| {
-            chats()
-                .filter(|chat| !self.model.has_ended(*chat))
-                .map(move |chat| (site, chat))
-        }) {
-            let conversation = self.conversation(chat);
-            let (database, epoch) = site.databases.at(&conversation.0);
-            let query = EntriesAfter {
-                conversation,
-                epoch,
-                after: Seq(0),
-                limit: 500,
-                max_bytes: 1 << 24,
-            };
-            let entries = database.entries_after(query).await.unwrap();
-            let places: Vec<_> = entries
-                .iter()
-                .map(|entry| ((conversation, entry.seq), epoch))
-                .collect();
-            let annotated = database
-                .annotations(&places, 1 << 24)
-                .await
-                .unwrap()
-                .into_iter()
-                .flatten()
-                .flatten();
-            let reactions = annotated.flat_map(|one| one.annotations.reactions.into_values());
-            let bodies = reactions
-                .map(|reaction| reaction.body)
-                .chain(entries.into_iter().map(|entry| entry.body));
-            let mut found = bodies.flat_map(|body| markers(&body));
-            let stale = found.find(|marker| !exists(*marker));
-            check!(stale.is_none(), "erasure", "text {stale:?} is stored in {chat:?}");
-        }
-        Ok(())
-    }
-
-    fn conversation(&self, chat: Chat) -> ConversationId {
-        let account = |user: User| AccountId::new(&self.driver.accounts[user]).unwrap();
-        match chat {
-            Chat::Direct(one, other) => placement::direct_conversation(&account(one), &account(other)),
-            Chat::Room(room) => placement::room_conversation(&RoomId::new(&self.driver.rooms[room]).unwrap()),
-        }
-    }
-
-    async fn state(&self, site: usize, chat: Chat) -> ConversationState {
-        let conversation = self.conversation(chat);
-        let (database, epoch) = self.driver.subject.sites[site].databases.at(&conversation.0);
-        let mut states = database
-            .open_conversations(&[(conversation, epoch)])
-            .await
-            .unwrap();
-        states.remove(0).unwrap()
-    }
-
-    async fn head(&self, chat: Option<Chat>) -> Option<Seq> {
-        Some(self.state(0, chat?).await.head)
-    }
-
     /// Returns the conversation that an action could write to.
     fn chat_of(&self, action: Action) -> Option<Chat> {
         match action {
@@ -538,7 +415,7 @@ impl<'a> Checker<'a> {
             )
             | Action::Api(_, Call::Greet(user, peer)) => Some(Chat::between(user, peer)),
             _ if action.target().is_some() => action.target().map(|target| self.model.sent[&target].0),
-            Action::As(_, _, Request::Send(chat, _)) => Some(chat),
+            Action::As(_, _, Request::Send(chat, _) | Request::Stream(chat, _)) => Some(chat),
             Action::As(_, _, Request::In(room, _)) => Some(Chat::Room(room)),
             Action::Api(_, call) => call.room().map(Chat::Room),
             _ => None,

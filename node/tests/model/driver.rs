@@ -1,26 +1,27 @@
 //! Performs actions on real nodes.
 
 use crate::action::{
-    Call, Chat, Device, Marker, OPEN, PRIVATE, Request, Role, RoomNumber, RoomRequest, Setting, Text, USERS,
-    User, has_file,
+    Call, Chat, Device, Marker, OPEN, PRIVATE, Request, Role, RoomNumber, Setting, USERS, User, has_file,
 };
+use crate::frames::{Frame, mute_seconds};
+use crate::signals::Signal;
 use crate::state::Model;
 use crate::subject::Subject;
 use crate::support::http;
-use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::messenger::request;
 use crate::support::raw::{self, Raw};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tim_wire::extension::message::{ATTACHMENT, EDIT, REACTION};
-use tim_wire::extension::{TimRequest, TimResponse};
-use tim_wire::structs::{business, message_kind, node_kind, operation};
+use tim_wire::extension::message::{ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH};
+use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event};
+use tim_wire::structs::{business, operation};
 use tim_wire::{
-    Command, Encoding, Tid, TimAck, TimMessage, TimMessageList, TimNodes, TimReq, TimRoomBean, WireStruct,
+    Command, Encoding, ServerFrame, TimAck, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,
 };
 
-fn text(marker: Marker) -> String {
+pub(crate) fn text(marker: Marker) -> String {
     format!("~marker{marker}~")
 }
 
@@ -39,8 +40,14 @@ pub(crate) fn markers(data: &[u8]) -> Vec<Marker> {
 pub(crate) struct Received {
     pub(crate) markers: BTreeSet<(User, Device, Marker)>,
     pub(crate) errors: Vec<(User, Device, TimAck)>,
+    /// A push notification is filed under the modern device.
+    pub(crate) signals: BTreeSet<(User, Device, Signal)>,
+    /// The `mid` in the acknowledgement of a revoke or burn.
+    pub(crate) erased: Option<i64>,
     /// The pages of command 21.
     pub(crate) pages: Vec<Vec<TimMessage>>,
+    /// The frames of command 42.
+    pub(crate) nodes: Vec<TimNodes>,
 }
 
 /// The accounts and rooms of one history.
@@ -75,9 +82,17 @@ impl<'a> Driver<'a> {
             rooms.push(made["room"].as_str().unwrap().to_owned());
         }
         Self {
+            names,
+            ..Self::new(subject, accounts, rooms)
+        }
+    }
+
+    /// The caller logs the devices in.
+    pub(crate) fn new(subject: &'a Subject, accounts: Vec<String>, rooms: Vec<String>) -> Self {
+        Self {
             subject,
             paths: Vec::new(),
-            names,
+            names: Vec::new(),
             accounts,
             rooms,
             online: BTreeMap::new(),
@@ -106,6 +121,19 @@ impl<'a> Driver<'a> {
         self.online.insert((user, device), client);
     }
 
+    pub(crate) async fn register_push(&self, user: User) {
+        let port = self.subject.sites[Device::Modern as usize].client_port;
+        let mut client = Raw::messenger(port, &self.names[user], Some("tablet"), Encoding::Thrift).await;
+        client.offline().await;
+        let registration = TimRequest {
+            provider: Some("web".to_owned()),
+            address: Some(self.subject.push.endpoint(&self.names[user])),
+            ..request("registerPush")
+        };
+        client.call(registration).await;
+        client.close_with(1000).await;
+    }
+
     pub(crate) async fn disconnect(&mut self, user: User, device: Device) {
         if let Some(client) = self.online.remove(&(user, device)) {
             client.close_with(1000).await;
@@ -117,39 +145,107 @@ impl<'a> Driver<'a> {
         self.received.markers.extend(found);
     }
 
-    /// Reads and confirms all frames that have arrived.
+    pub(crate) fn user(&self, account: &str) -> User {
+        self.accounts.iter().position(|one| one == account).unwrap()
+    }
+
+    /// Returns the conversation that a frame to `user` names.
+    pub(crate) fn chat(&self, user: User, peer: Option<&str>, room: Option<&str>) -> Chat {
+        match room {
+            Some(room) => Chat::Room(self.rooms.iter().position(|one| one == room).unwrap()),
+            None => Chat::between(user, self.user(peer.unwrap())),
+        }
+    }
+
+    /// Reads and confirms all frames that have arrived, and takes the push notifications.
     pub(crate) async fn receive(&mut self) {
-        for (&(user, device), client) in &mut self.online {
+        let mut frames = Vec::new();
+        for (&receiver, client) in &mut self.online {
             while let Some(frame) = tokio::task::unconstrained(client.next()).now_or_never() {
                 let frame = frame.expect("the connection stays open");
-                let (payload, encoding) = (&frame.payload, client.encoding);
-                self.received
-                    .markers
-                    .extend(markers(payload).into_iter().map(|marker| (user, device, marker)));
-                match frame.command() {
-                    Some(Command::Ack) => {
-                        let ack = TimAck::decode_payload(payload, encoding).unwrap();
-                        self.received
-                            .errors
-                            .extend((!ack.ok).then_some((user, device, ack)));
-                    }
-                    Some(Command::Message) => {
-                        let message = TimMessage::decode_payload(payload, encoding).unwrap();
-                        if message.od_type == operation::NORMAL {
-                            self.mids
-                                .insert(message.id.unwrap() as Marker, message.mid.unwrap());
-                        }
-                    }
-                    Some(Command::PullMessages) => {
-                        let page = TimMessageList::decode_payload(payload, encoding).unwrap();
-                        self.received.pages.push(page.message_list.unwrap_or_default());
-                    }
-                    _ => {}
-                }
                 if let Some(sync_id) = frame.sync_id {
                     client.confirm(sync_id).await;
                 }
+                frames.push((receiver, frame, client.encoding));
             }
+        }
+        for ((user, device), frame, encoding) in frames {
+            let signal = self.decode((user, device), &frame, encoding);
+            if !matches!(signal, Some(Signal::Transient(_))) {
+                self.note(user, device, &frame.payload);
+            }
+            self.received
+                .signals
+                .extend(signal.map(|signal| (user, device, signal)));
+        }
+        while let Some(push) = self.subject.push.try_next() {
+            assert!(
+                push.body.is_empty() && markers(format!("{push:?}").as_bytes()).is_empty(),
+                "{push:?}"
+            );
+            let user = self.names.iter().position(|name| *name == push.device);
+            self.received
+                .signals
+                .extend(user.map(|user| (user, Device::Modern, Signal::Wake)));
+        }
+    }
+
+    fn decode(
+        &mut self,
+        (user, device): (User, Device),
+        frame: &ServerFrame,
+        encoding: Encoding,
+    ) -> Option<Signal> {
+        let payload = &frame.payload;
+        match frame.command() {
+            _ if frame.number == extension::COMMAND => {
+                let event = TimResponse::decode_payload(payload, encoding)
+                    .unwrap()
+                    .event
+                    .unwrap();
+                return Some(self.signal_of(user, &event));
+            }
+            Some(Command::Ack) => match TimAck::decode_payload(payload, encoding).unwrap() {
+                ack if !ack.ok => self.received.errors.push((user, device, ack)),
+                ack => self.received.erased = ack.t2,
+            },
+            Some(Command::Message) => {
+                let message = TimMessage::decode_payload(payload, encoding).unwrap();
+                match message.od_type {
+                    operation::NORMAL => {
+                        _ = self
+                            .mids
+                            .insert(message.id.unwrap() as Marker, message.mid.unwrap())
+                    }
+                    operation::STREAM => return Some(Signal::Transient(markers(payload)[0])),
+                    operation::REVOKE | operation::BURN => {
+                        return Some(Signal::Erased(message.od_type, message.mid.unwrap()));
+                    }
+                    operation::BUSINESS => return Some(Signal::Notice(message.bn_type.unwrap())),
+                    _ => {}
+                }
+            }
+            Some(Command::PullMessages) => {
+                let page = TimMessageList::decode_payload(payload, encoding).unwrap();
+                self.received.pages.push(page.message_list.unwrap_or_default());
+            }
+            Some(Command::Nodes) => {
+                let nodes = TimNodes::decode_payload(payload, encoding).unwrap();
+                self.received.nodes.push(nodes);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn signal_of(&self, user: User, event: &TimEvent) -> Signal {
+        let chat = self.chat(user, event.peer.as_deref(), event.room.as_deref());
+        let actor = || self.user(event.account.as_ref().unwrap());
+        match event.kind.as_str() {
+            event::CHANGED => Signal::Changed(chat),
+            event::READ => Signal::Read(chat, actor(), event.mid.unwrap()),
+            event::TYPING => Signal::Typing(chat, actor()),
+            _ => panic!("{event:?}"),
         }
     }
 
@@ -163,13 +259,32 @@ impl<'a> Driver<'a> {
     ) -> Option<TimResponse> {
         let mut frame = self.frame(model, marker, (user, device), given);
         let client = self.online.get_mut(&(user, device)).unwrap();
-        if let (Request::Send(_, within), Frame::Message(_, message)) = (given, &mut frame)
-            && has_file(marker, within)
-        {
-            let port = self.subject.sites[device as usize].client_port;
-            message.extend = upload(client, port, message)
-                .await
-                .map(|id| [(ATTACHMENT.to_owned(), id)].into());
+        match (given, &mut frame) {
+            (_, Frame::Message(Command::Message, message)) if self.subject.federation.is_some() => {
+                encrypt(client, message).await
+            }
+            (Request::Send(_, within), Frame::Message(_, message)) if has_file(marker, within) => {
+                let file = upload(client, self.subject.sites[device as usize].client_port, message).await;
+                message
+                    .extend
+                    .get_or_insert_default()
+                    .extend(file.map(|id| (ATTACHMENT.to_owned(), id)));
+            }
+            (Request::Export, _) => {
+                for rtype in [
+                    business::ROSTER,
+                    business::BLOCK_ROSTER_LIST,
+                    business::USER_ROOMS,
+                    business::BLOCK_ROOM_LIST,
+                ] {
+                    let list = TimReq {
+                        rtype: Some(rtype),
+                        ..TimReq::default()
+                    };
+                    client.send_struct(Command::Business, &list).await;
+                }
+            }
+            _ => {}
         }
         match frame {
             Frame::Extension(request) => {
@@ -183,116 +298,6 @@ impl<'a> Driver<'a> {
         }
         client.call(request("info")).await;
         None
-    }
-
-    fn frame(&self, model: &Model, marker: Marker, (user, device): (User, Device), given: Request) -> Frame {
-        let name = |chat: Chat| match chat {
-            Chat::Room(room) => &self.rooms[room],
-            Chat::Direct(..) => &self.accounts[chat.peer_of(user).unwrap()],
-        };
-        let in_chat = |op, chat| match chat {
-            Chat::Room(_) => in_room(op, name(chat)),
-            Chat::Direct(..) => with_peer(op, name(chat)),
-        };
-        let message = |od_type, (chat, within): (Chat, Option<RoomNumber>)| {
-            let mut message = TimMessage::direct(name(chat), od_type);
-            message.room_tid = within.map(|room| Tid::of(&self.rooms[room]));
-            if let Chat::Room(_) = chat {
-                (message.ms_type, message.room_tid) = (message_kind::ROOM, message.to_tid.take());
-            }
-            // Only the modern device numbers its edits, reactions and erasures.
-            message.id = (od_type == operation::NORMAL || device == Device::Modern).then_some(marker as i64);
-            message.data_string = Some(text(marker));
-            Box::new(message)
-        };
-        let on = |command, od_type, target: Marker| {
-            let (chat, within) = model.sent[&target];
-            let mut message = message(od_type, (chat, within.filter(|_| od_type != operation::BURN)));
-            message.mid = Some(self.mids[&target]);
-            Frame::Message(command, message)
-        };
-        let roster =
-            |rtype, peer: User, size| business(rtype, (&self.accounts[peer], None), notice(marker, size));
-        match given {
-            Request::AddFriend(peer, size) => roster(business::ADD_ROSTER, peer, Some(size)),
-            Request::RemoveFriend(peer) => roster(business::REMOVE_ROSTER, peer, None),
-            Request::Block(peer) => roster(business::BLOCK_ROSTER, peer, None),
-            Request::Send(chat, within) => {
-                Frame::Message(Command::Message, message(operation::NORMAL, (chat, within)))
-            }
-            Request::Edit(target) => on(Command::Message, EDIT, target),
-            Request::React(target) => on(Command::Message, REACTION, target),
-            Request::Revoke(target) => on(Command::RevokeMessage, operation::REVOKE, target),
-            Request::Burn(target) => on(Command::BurnMessage, operation::BURN, target),
-            Request::MarkRead(target) => extension(TimRequest {
-                mid: Some(self.mids[&target]),
-                ..in_chat("read", model.sent[&target].0)
-            }),
-            Request::Download(target) => extension(TimRequest {
-                mid: Some(self.mids[&target]),
-                ..in_chat("download", model.sent[&target].0)
-            }),
-            Request::History(chat) if device == Device::Modern => extension(TimRequest {
-                limit: Some(100),
-                ..in_chat("history", chat)
-            }),
-            Request::History(chat) => {
-                let request = TimReq {
-                    rtype: Some(if matches!(chat, Chat::Room(_)) { 2 } else { 1 }),
-                    node: Some(name(chat).clone()),
-                    req_int: Some(0),
-                    req_int2: Some(100),
-                    ..TimReq::default()
-                };
-                Frame::Request(Command::PullMessages, request)
-            }
-            Request::List => extension(request("conversations")),
-            Request::In(room, request) => self.room_frame(marker, &self.rooms[room], request),
-        }
-    }
-
-    fn room_frame(&self, marker: Marker, room: &str, given: RoomRequest) -> Frame {
-        let account = |user: User| self.accounts[user].clone();
-        let membership = |rtype, target: Option<User>, size| {
-            business(rtype, (room, target.map(account)), notice(marker, size))
-        };
-        let mut details = TimRoomBean::default();
-        match given {
-            RoomRequest::Join(size) => return membership(business::ADD_ROOM, None, Some(size)),
-            RoomRequest::Add(user, size) => return membership(business::PULL_ROOM, Some(user), Some(size)),
-            RoomRequest::Reject(user) => return membership(business::REFUSE_ROOM, Some(user), None),
-            RoomRequest::Remove(user) => return membership(business::KICK_ROOM, Some(user), None),
-            RoomRequest::Ban(user) => return membership(business::BLOCK_ROOM_MEMBER, Some(user), None),
-            RoomRequest::Leave => return membership(business::LEAVE_ROOM, None, None),
-            RoomRequest::BlockRoom => return membership(business::BLOCK_ROOM, None, None),
-            RoomRequest::Dissolve => return membership(business::CANCEL_ROOM, None, None),
-            RoomRequest::Mute(user, on) => {
-                let (account, seconds) = (Some(account(user)), Some(mute_seconds(marker, on)));
-                return extension(TimRequest {
-                    account,
-                    seconds,
-                    ..in_room("muteMember", room)
-                });
-            }
-            RoomRequest::Configure(setting, on) => {
-                let [closed, history_hidden] =
-                    [Setting::Closed, Setting::HistoryHidden].map(|one| (one == setting).then_some(on));
-                return extension(TimRequest {
-                    closed,
-                    history_hidden,
-                    ..in_room("configureRoom", room)
-                });
-            }
-            RoomRequest::SetManager(user) => details.managers = Some(Vec::from_iter(user.map(account))),
-            RoomRequest::Transfer(user) => details.founder = Some(account(user)),
-            RoomRequest::Describe(true) => details.cover = Some("x".repeat(40_000)),
-            RoomRequest::Describe(false) => details.label = Some("x".repeat(40_000)),
-        }
-        Frame::Nodes(TimNodes {
-            ntype: node_kind::MODIFY_ROOM,
-            roommap: Some([(room.to_owned(), details)].into()),
-            ..TimNodes::default()
-        })
     }
 
     /// Returns the status and the body of the admin API's response.
@@ -347,15 +352,35 @@ impl<'a> Driver<'a> {
     }
 }
 
+/// Returns a request for a message's conversation.
+fn about(op: &str, message: &TimMessage) -> TimRequest {
+    TimRequest {
+        peer: message.to_node().map(str::to_owned),
+        room: message.room_tid.as_ref().map(|room| room.node.clone()),
+        ..request(op)
+    }
+}
+
+/// Makes a message's text its ciphertext. Nodes check only the key epoch.
+async fn encrypt(client: &mut Raw, message: &mut TimMessage) {
+    let epoch = client.try_call(about("conversationKeys", message)).await.epoch;
+    message
+        .extend
+        .get_or_insert_default()
+        .extend(epoch.map(|epoch| (KEY_EPOCH.to_owned(), epoch)));
+    message.data_binary = message
+        .data_string
+        .replace(ENCRYPTED_PLACEHOLDER.to_owned())
+        .map(Into::into);
+}
+
 /// Uploads a message's text as a file, and returns its ID. Returns `None` if the sender may not write to the conversation.
 async fn upload(client: &mut Raw, port: u16, message: &TimMessage) -> Option<String> {
     let content = message.data_string.clone()?;
     let request = TimRequest {
-        peer: message.to_node().map(str::to_owned),
-        room: message.room_tid.as_ref().map(|room| room.node.clone()),
         name: Some("file".to_owned()),
         size: Some(content.len() as i64),
-        ..request("upload")
+        ..about("upload", message)
     };
     let attachment = client.try_call(request).await.attachment?;
     let (status, _) = http::request(port, "PUT", &attachment.path, content.as_bytes())
@@ -363,35 +388,4 @@ async fn upload(client: &mut Raw, port: u16, message: &TimMessage) -> Option<Str
         .unwrap();
     assert_eq!(status, 201);
     Some(attachment.id)
-}
-
-enum Frame {
-    Message(Command, Box<TimMessage>),
-    Request(Command, TimReq),
-    Nodes(TimNodes),
-    Extension(Box<TimRequest>),
-}
-
-fn extension(request: TimRequest) -> Frame {
-    Frame::Extension(Box::new(request))
-}
-
-fn business(rtype: i32, (node, node2): (&str, Option<String>), req_str: Option<String>) -> Frame {
-    let request = TimReq {
-        rtype: Some(rtype),
-        node: Some(node.to_owned()),
-        node2,
-        req_str,
-        ..TimReq::default()
-    };
-    Frame::Request(Command::Business, request)
-}
-
-fn notice(marker: Marker, size: Option<Text>) -> Option<String> {
-    size.map(|size| text(marker) + &" ".repeat(if size == Text::Short { 0 } else { 2_000 }))
-}
-
-/// A mute outlasts its history, and no two end at the same time.
-fn mute_seconds(marker: Marker, on: bool) -> i64 {
-    i64::from(on) * 3_600 * marker as i64
 }

@@ -1,10 +1,12 @@
 //! Generates a history from a seed.
 
 use crate::action::{
-    Action, Call, Chat, Device, Marker, PRIVATE, Request, Role, RoomRequest, Setting, Step, Text, USERS, User,
+    Action, Call, Chat, Device, Fault, Marker, PRIVATE, Request, Role, RoomRequest, Setting, Step, Text,
+    USERS, User,
 };
 use crate::rules::Denial;
 use crate::state::Model;
+use crate::subject::CLUSTERS;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{Rng as _, SeedableRng as _};
@@ -12,12 +14,13 @@ use rand::{Rng as _, SeedableRng as _};
 pub(crate) const STEPS: usize = 60;
 /// The share of refused actions that is kept. Uniform actions would mostly be refused, and the state would stay shallow.
 const REFUSALS_KEPT: f64 = 0.2;
+/// Nodes date events by a clock that is less than a minute wrong, and dispute a larger jump.
+const SKEWS_SECONDS: [i64; 7] = [0, 5, -5, 50, -50, 86_400, -86_400];
+/// The steps between two comparisons of federated clusters.
+const ROUND: usize = 15;
 
 pub(crate) fn history(seed: u64) -> Vec<Step> {
-    let mut generator = Generator {
-        random: StdRng::seed_from_u64(seed),
-        model: Model::new(),
-    };
+    let mut generator = Generator::new(seed);
     let mut steps: Vec<Step> = Vec::new();
     while steps.len() < STEPS {
         let marker = steps.len() + 1;
@@ -29,10 +32,43 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
             Err(Denial::NoSuchMessage) => {}
             Err(Denial::Refused)
                 if matches!(action, Action::Api(..)) && generator.random.random_bool(REFUSALS_KEPT) => {}
-            Err(Denial::Refused) if generator.random.random_bool(REFUSALS_KEPT) => {}
+            Err(Denial::Refused | Denial::Code(_)) if generator.random.random_bool(REFUSALS_KEPT) => {}
             Err(_) => continue,
         }
         steps.push((marker, action));
+    }
+    steps
+}
+
+/// Returns a [`history`] in whose second half a data centre's clock changes three times.
+pub(crate) fn history_with_wrong_clocks(seed: u64) -> Vec<Step> {
+    let (mut steps, mut generator) = (history(seed), Generator::new(!seed));
+    for index in [STEPS - 10, STEPS - 20, STEPS / 2] {
+        steps.insert(index, (index + 1, generator.skew(2)));
+    }
+    steps
+}
+
+/// Returns rounds of the requests that addresses support. Each round has a wrong clock and up to two cut links.
+pub(crate) fn federated_history(seed: u64) -> Vec<Step> {
+    let (mut steps, mut generator) = (Vec::new(), Generator::new(seed));
+    let mut sent = Vec::new();
+    for marker in 1..=STEPS {
+        let fault = match marker % ROUND {
+            1 => Some(generator.skew(CLUSTERS)),
+            3 | 6 => {
+                let one = generator.below(CLUSTERS);
+                Some(Action::Fault(Fault::Cut(one, (one + 1) % CLUSTERS)))
+            }
+            _ => None,
+        };
+        steps.extend(fault.map(|fault| (marker, fault)));
+        let (user, request) = generator.federated_request(&sent);
+        if let Request::Send(chat, _) = request {
+            sent.push((marker, user, chat));
+        }
+        steps.push((marker, Action::As(user, Device::Modern, request)));
+        steps.extend((marker % ROUND == 0 && marker < STEPS).then_some((marker, Action::Fault(Fault::Heal))));
     }
     steps
 }
@@ -43,6 +79,48 @@ struct Generator {
 }
 
 impl Generator {
+    fn new(seed: u64) -> Self {
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            model: Model::new(),
+        }
+    }
+
+    fn skew(&mut self, sites: usize) -> Action {
+        Action::Fault(Fault::Skew(
+            self.below(sites),
+            SKEWS_SECONDS[self.below(SKEWS_SECONDS.len())],
+        ))
+    }
+
+    /// `sent` are the earlier messages, with their authors. User 0 is the room's founder.
+    fn federated_request(&mut self, sent: &[(Marker, User, Chat)]) -> (User, Request) {
+        let (user, member) = (self.below(USERS), 1 + self.below(USERS - 1));
+        let peer = (user + member) % USERS;
+        let in_room = |user, request| (user, Request::In(PRIVATE, request));
+        let message = sent.iter().rev().take(8).choose(&mut self.random).copied();
+        let reader = message.and_then(|(_, author, chat)| chat.peer_of(author));
+        match (self.below(100), message) {
+            (0..13, Some((target, author, _))) => (author, Request::Edit(target)),
+            (13..26, Some((target, ..))) => (reader.unwrap_or(user), Request::React(target)),
+            (26..31, Some((target, author, _))) => (author, Request::Revoke(target)),
+            (31..36, Some((target, ..))) => reader.map_or((0, Request::Revoke(target)), |reader| {
+                (reader, Request::Burn(target))
+            }),
+            (36..44, _) => (user, Request::AddFriend(peer, Text::Short)),
+            (44..46, _) => (user, Request::RemoveFriend(peer)),
+            (46..49, _) => (user, Request::Block(peer)),
+            (49..56, _) => in_room(0, RoomRequest::Add(member, Text::Short)),
+            (56..58, _) => in_room(0, RoomRequest::Remove(member)),
+            (58, _) => in_room(0, RoomRequest::Ban(member)),
+            (59..61, _) => in_room(member, RoomRequest::Leave),
+            (61..65, _) => in_room(0, RoomRequest::Mute(member, self.below(2) == 0)),
+            (65..68, _) => in_room(0, RoomRequest::Configure(Setting::Closed, self.below(4) == 0)),
+            (68..84, _) => (user, Request::Send(Chat::Room(PRIVATE), None)),
+            _ => (user, Request::Send(Chat::between(user, peer), None)),
+        }
+    }
+
     fn below(&mut self, limit: usize) -> usize {
         self.random.random_range(0..limit)
     }
@@ -81,7 +159,8 @@ impl Generator {
         let device = [Device::Classic, Device::Modern][self.below(2)];
         match self.below(100) {
             0..3 => Action::Connect(user, device),
-            3..11 => Action::Disconnect(user, device),
+            3..5 => Action::RegisterPush(user),
+            5..11 => Action::Disconnect(user, device),
             11..23 => Action::Api(
                 [Role::Read, Role::Operate, Role::Admin][self.below(3)],
                 self.call(user, marker),
@@ -95,7 +174,7 @@ impl Generator {
 
     fn request(&mut self, user: User) -> Request {
         let other = self.below(USERS);
-        match self.below(100) {
+        match self.below(114) {
             0..8 => Request::AddFriend(other, self.text()),
             8..10 => Request::RemoveFriend(other),
             10..13 => Request::Block(other),
@@ -109,6 +188,13 @@ impl Generator {
             62..64 => Request::MarkRead(self.message()),
             64..67 => Request::History(self.chat(user)),
             67..70 => Request::List,
+            70..74 => Request::Stream(self.chat(user), None),
+            74..76 if other != user => Request::Stream(Chat::between(user, other), Some(self.below(2))),
+            74..78 => Request::Type(self.chat(user)),
+            78..80 => Request::MarkRead(self.message()),
+            80..82 => Request::MuteChat(self.message(), self.below(4) > 0),
+            82 => Request::Receipts(self.chat(user)),
+            83 => Request::Export,
             _ => Request::In(self.below(2), self.room_request(other)),
         }
     }

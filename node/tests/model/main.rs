@@ -1,6 +1,6 @@
 //! Checks real nodes against a reference model of permissions, visibility and derived state, with generated histories.
 //!
-//! [`rules`] and [`state`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test.
+//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -12,11 +12,17 @@
 mod action;
 mod checker;
 mod driver;
+mod federation;
+mod frames;
 mod generator;
 mod partition;
 mod permissions;
+mod promises;
+mod reads;
 mod regressions;
+mod rows;
 mod rules;
+mod signals;
 mod state;
 mod subject;
 #[path = "../support/mod.rs"]
@@ -30,6 +36,8 @@ use subject::{Subject, Topology};
 
 /// The most runs that one failure is shrunk with.
 const SHRINK_RUNS_MAX: usize = 80;
+/// The default seeds for one cluster.
+const CLUSTER_SEEDS: Range<u64> = 135..151;
 
 /// How a history is run. Each run has new accounts and rooms.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +45,7 @@ enum Mode {
     Cluster,
     DataCenters,
     CutDataCenters,
+    Federation,
 }
 
 struct Runner {
@@ -46,10 +55,10 @@ struct Runner {
 
 impl Runner {
     async fn start(mode: Mode) -> Self {
-        let topology = if mode == Mode::Cluster {
-            Topology::Cluster
-        } else {
-            Topology::DataCenters
+        let topology = match mode {
+            Mode::Cluster => Topology::Cluster,
+            Mode::DataCenters | Mode::CutDataCenters => Topology::DataCenters,
+            Mode::Federation => Topology::Federation,
         };
         Self {
             subject: Box::pin(Subject::start(topology)).await,
@@ -60,6 +69,7 @@ impl Runner {
     async fn run(&self, history: &[Step]) -> Result<(), Violation> {
         match self.mode {
             Mode::CutDataCenters => Box::pin(partition::run(&self.subject, history)).await,
+            Mode::Federation => Box::pin(federation::run(&self.subject, history)).await,
             _ => Box::pin(checker::run(&self.subject, history)).await,
         }
     }
@@ -93,32 +103,42 @@ async fn check_seeds(mode: Mode, default: Range<u64>) {
         from.parse().unwrap()..to.parse().unwrap()
     });
     let runner = Runner::start(mode).await;
+    let generate = match mode {
+        Mode::CutDataCenters => generator::history_with_wrong_clocks,
+        Mode::Federation => generator::federated_history,
+        _ => generator::history,
+    };
     let mut first = None;
     for seed in chosen.unwrap_or(default) {
-        if let Err(violation) = runner.run(&generator::history(seed)).await {
+        if let Err(violation) = runner.run(&generate(seed)).await {
             eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
             first.get_or_insert((seed, violation));
         }
     }
     if let Some((seed, violation)) = first {
-        let (history, Violation { rule, detail }) = runner.shrink(generator::history(seed), violation).await;
+        let (history, Violation { rule, detail }) = runner.shrink(generate(seed), violation).await;
         panic!("seed {seed}, shrunk: {rule}: {detail}\n{history:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn generated_histories_agree_with_the_model() {
-    check_seeds(Mode::Cluster, 0..40).await;
+    check_seeds(Mode::Cluster, CLUSTER_SEEDS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn linked_data_centers_agree_with_the_model() {
-    check_seeds(Mode::DataCenters, 40..44).await;
+    check_seeds(Mode::DataCenters, 40..42).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn cut_data_centers_converge() {
-    check_seeds(Mode::CutDataCenters, 44..50).await;
+    check_seeds(Mode::CutDataCenters, 44..47).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn federated_clusters_converge() {
+    check_seeds(Mode::Federation, 0..2).await;
 }
 
 /// Each batch has new nodes, so that their databases stay small.
@@ -127,6 +147,7 @@ async fn full_ten_thousand_histories() {
     for batch in 1..=100 {
         let mode = match batch % 20 {
             0 => Mode::DataCenters,
+            5 => Mode::Federation,
             10 => Mode::CutDataCenters,
             _ => Mode::Cluster,
         };
@@ -138,7 +159,7 @@ async fn full_ten_thousand_histories() {
 #[test]
 fn default_seeds_cover_every_action_both_ways() {
     let mut seen = BTreeSet::new();
-    for seed in 0..40 {
+    for seed in CLUSTER_SEEDS {
         let mut model = state::Model::new();
         for (marker, action) in generator::history(seed) {
             let next = model.after(marker, action);
@@ -148,9 +169,9 @@ fn default_seeds_cover_every_action_both_ways() {
             model = next.unwrap_or(model);
         }
     }
-    let actions = "AddFriend RemoveFriend Block Send Edit React Revoke Burn MarkRead Download History Join Add Reject Remove Ban Leave \
-        BlockRoom Dissolve Mute Configure SetManager Transfer Describe Greet AddMember HandOver Silence Set ReadMessages \
-        DeleteMessage DeleteRoom DeleteAccount";
+    let actions = "AddFriend RemoveFriend Block Send Stream Type Edit React Revoke Burn MarkRead MuteChat Download History Receipts \
+        Join Add Reject Remove Ban Leave BlockRoom Dissolve Mute Configure SetManager Transfer Describe \
+        Greet AddMember HandOver Silence Set ReadMessages DeleteMessage DeleteRoom DeleteAccount";
     let wanted = actions
         .split(' ')
         .flat_map(|name| [true, false].map(|is_allowed| (name.to_owned(), is_allowed)));

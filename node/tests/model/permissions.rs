@@ -48,6 +48,8 @@ fn message_rows(chat: Chat) -> Vec<(&'static str, Request)> {
     vec![
         ("Read history", Request::History(chat)),
         ("Send", Request::Send(chat, None)),
+        ("Send a transient message", Request::Stream(chat, None)),
+        ("Report typing", Request::Type(chat)),
         ("React", Request::React(OTHERS)),
         ("Edit its own message", Request::Edit(OWN)),
         ("Revoke its own message", Request::Revoke(OWN)),

@@ -1,23 +1,21 @@
-//! Short histories that once failed, and that the default seeds need not reach.
+//! Short histories that once failed, or that the default seeds need not reach.
 
-use crate::action::Action::{Api, As, Disconnect};
+use crate::action::Action::{Api, As, Disconnect, RegisterPush};
 use crate::action::Call::{AddMember, DeleteAccount, DeleteMessage, DeleteRoom, Set, Silence};
 use crate::action::Chat::{Direct, Room};
 use crate::action::Device::{Classic, Modern};
-use crate::action::Request::{Burn, Edit, In, React, Revoke, Send};
+use crate::action::Request::{
+    AddFriend, Block, Burn, Edit, In, MarkRead, MuteChat, React, Revoke, Send, Stream, Type,
+};
 use crate::action::Role::Admin;
-use crate::action::RoomRequest::{Configure, Mute, Remove};
+use crate::action::RoomRequest::{Configure, Describe, Join, Mute, Remove, SetManager};
 use crate::action::Setting::{Closed, HistoryHidden};
+use crate::action::Text::Short;
 use crate::action::{Action, Step};
 use crate::{Mode, Runner};
 
 /// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
 const HISTORIES: [&[Action]; 8] = [
-    &[
-        As(1, Classic, Send(Direct(1, 2), Some(0))),
-        As(2, Classic, Burn(4)),
-        As(2, Classic, Burn(4)),
-    ],
     // An offline member gets no reaction to an erased message.
     &[
         Disconnect(2, Modern),
@@ -56,9 +54,62 @@ const HISTORIES: [&[Action]; 8] = [
         As(3, Modern, Edit(3)),
         As(1, Modern, Edit(3)),
     ],
+    // If all are muted, the successor's mute ends, also in the data centre that did not choose it.
+    &[
+        As(0, Modern, In(0, Mute(1, true))),
+        As(0, Modern, In(0, Mute(2, true))),
+        Api(Admin, DeleteAccount(0)),
+        As(1, Modern, Send(Room(0), None)),
+    ],
 ];
 
-async fn check_histories(mode: Mode) {
+/// These begin in the same way, and do not depend on replication.
+const LOCAL_HISTORIES: [&[Action]; 4] = [
+    // A private message needs two members, and its recipient can burn it once, also after leaving.
+    &[
+        As(1, Classic, Send(Direct(1, 3), Some(0))),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(0, Classic, In(0, Remove(2))),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(2, Classic, Burn(5)),
+        As(2, Classic, Burn(5)),
+    ],
+    // A friend's block is silent, hides receipts, and stops what is addressed to the blocker.
+    &[
+        As(1, Modern, Type(Direct(1, 2))),
+        As(1, Classic, AddFriend(2, Short)),
+        As(2, Classic, AddFriend(1, Short)),
+        As(1, Modern, Send(Direct(1, 2), None)),
+        As(1, Modern, Type(Direct(1, 2))),
+        As(2, Classic, Block(1)),
+        As(2, Classic, MarkRead(7)),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(1, Classic, Stream(Direct(1, 2), Some(0))),
+        As(1, Classic, Send(Room(0), None)),
+    ],
+    // A blocker can join the room of the account that it has blocked. A muted conversation wakes no device.
+    &[
+        As(3, Classic, Block(1)),
+        As(3, Classic, In(1, Join(Short))),
+        As(1, Classic, In(1, Describe(true))),
+        As(3, Modern, Type(Room(1))),
+        As(2, Modern, MarkRead(3)),
+        RegisterPush(1),
+        RegisterPush(2),
+        As(2, Classic, MuteChat(3, true)),
+        As(0, Classic, Send(Room(0), None)),
+    ],
+    // Succession: a manager comes before an older member, and an unmuted member before a muted one.
+    &[
+        Api(Admin, AddMember(0, 3)),
+        As(0, Modern, In(0, SetManager(Some(2)))),
+        Api(Admin, DeleteAccount(0)),
+        As(2, Modern, In(0, Mute(1, true))),
+        Api(Admin, DeleteAccount(2)),
+    ],
+];
+
+async fn check_histories(mode: Mode, histories: &[&[Action]]) {
     let runner = Runner::start(mode).await;
     let start = [
         Api(Admin, AddMember(0, 1)),
@@ -66,8 +117,8 @@ async fn check_histories(mode: Mode) {
         As(1, Modern, Send(Room(0), None)),
     ];
     let mut violations = Vec::new();
-    for actions in HISTORIES {
-        let history: Vec<Step> = (1..).zip(start.iter().chain(actions).copied()).collect();
+    for actions in histories {
+        let history: Vec<Step> = (1..).zip(start.iter().chain(*actions).copied()).collect();
         violations.extend(
             runner
                 .run(&history)
@@ -81,10 +132,10 @@ async fn check_histories(mode: Mode) {
 
 #[tokio::test(start_paused = true)]
 async fn known_histories_hold_in_a_cluster() {
-    check_histories(Mode::Cluster).await;
+    check_histories(Mode::Cluster, &[&HISTORIES[..], &LOCAL_HISTORIES].concat()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn known_histories_hold_across_data_centers() {
-    check_histories(Mode::DataCenters).await;
+    check_histories(Mode::DataCenters, &HISTORIES).await;
 }

@@ -12,13 +12,15 @@ use std::collections::BTreeSet;
 pub(crate) enum Denial {
     /// Any error.
     Refused,
+    /// An error with this code.
+    Code(i32),
     /// Error 4104: the message is erased, or hidden from the caller.
     NoSuchMessage,
     /// The action cannot be expressed in this state, or the model does not cover it. It is skipped.
     Skipped,
 }
 
-use Denial::{NoSuchMessage, Refused, Skipped};
+use Denial::{Code, NoSuchMessage, Refused, Skipped};
 
 type Ruling = Result<(), Denial>;
 
@@ -37,6 +39,10 @@ impl Model {
         match action {
             Action::Connect(user, _) | Action::Disconnect(user, _) => only_if(!self.deleted.contains(&user))?,
             Action::As(user, _, request) => next.request(marker, user, request)?,
+            Action::RegisterPush(user) => {
+                only_if(!self.deleted.contains(&user) && next.wakeable.insert(user))?
+            }
+            Action::Fault(_) => return Err(Skipped),
             Action::Api(role, call) => {
                 next.call(marker, call)
                     .and_then(|()| require(role >= least_role(call)))?;
@@ -76,16 +82,18 @@ impl Model {
                 };
                 self.messages.insert(marker, message);
             }
+            Request::Stream(chat, within) => {
+                self.may_write(user, chat, within)?;
+                require(chat != Chat::Direct(user, user))?;
+            }
+            Request::Type(chat) => self.may_write(user, chat, None)?,
             Request::Edit(target) | Request::React(target) => self.annotate(marker, user, request, target)?,
             Request::Revoke(target) | Request::Burn(target) => {
                 self.may_erase(user, request, target)?;
                 self.erase(|marker, _| marker == target);
             }
-            Request::MarkRead(target) => {
-                let (chat, _) = self.place_of(user, target)?;
-                require(self.participants(chat).contains(&user))?;
-                let position = self.read.entry((user, chat)).or_default();
-                *position = target.max(*position);
+            Request::MarkRead(target) | Request::MuteChat(target, _) => {
+                self.set_own_state(user, request, target)?
             }
             Request::Download(target) => {
                 let (_, within) = self.place_of(user, target)?;
@@ -97,12 +105,26 @@ impl Model {
                             .is_some_and(|message| self.can_read(user, message)),
                 )?;
             }
-            Request::History(chat) => {
+            Request::History(chat) | Request::Receipts(chat) => {
                 only_if(matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some())?;
                 require(self.participants(chat).contains(&user))?;
             }
-            Request::List => {}
+            Request::List | Request::Export => {}
             Request::In(room, request) => self.in_room(marker, (user, room), request)?,
+        }
+        Ok(())
+    }
+
+    fn set_own_state(&mut self, user: User, request: Request, target: Marker) -> Ruling {
+        let (chat, _) = self.place_of(user, target)?;
+        require(self.participants(chat).contains(&user))?;
+        match request {
+            Request::MuteChat(_, true) => _ = self.muted_chats.insert((user, chat)),
+            Request::MuteChat(_, false) => _ = self.muted_chats.remove(&(user, chat)),
+            _ => {
+                let position = self.read.entry((user, chat)).or_default();
+                *position = target.max(*position);
+            }
         }
         Ok(())
     }
@@ -132,10 +154,12 @@ impl Model {
             return require(self.rooms[room].may_speak(user));
         }
         let peer = chat.peer_of(user).ok_or(Skipped)?;
-        require(match within.map(|room| &self.rooms[room]) {
-            Some(room) => room.may_speak(user) && room.members.contains(&peer) && !self.blocks(peer, user),
-            None => peer == user || self.are_friends(user, peer),
-        })
+        match within.map(|room| &self.rooms[room]) {
+            Some(room) if !room.may_speak(user) || !room.members.contains(&peer) => Err(Code(4105)),
+            Some(_) if self.blocks(peer, user) => Err(Code(4110)),
+            Some(_) => Ok(()),
+            None => require(peer == user || self.are_friends(user, peer)),
+        }
     }
 
     /// A user can name the messages of rooms, and those of its own direct conversations with accounts that exist.
@@ -319,19 +343,35 @@ impl Model {
         self.erase(|_, message| message.chat == Chat::Room(number));
     }
 
+    /// The longest-standing manager or else member becomes founder. Muted ones come last, and a leader's mute then ends.
+    fn pass_on(&mut self, number: RoomNumber) {
+        let room = &mut self.rooms[number];
+        let successor = room.members.iter().copied().min_by_key(|&user| {
+            let joined = self.joined.get(&(user, Chat::Room(number)));
+            (room.muted[user] != Switch::Off, room.rank(user) == 0, joined)
+        });
+        let Some(successor) = successor else {
+            return self.end_room(number);
+        };
+        room.founder = successor;
+        room.managers.remove(&successor);
+        if room.muted[successor] == Switch::ByLeader {
+            room.muted[successor] = Switch::Off;
+        }
+    }
+
     fn delete_account(&mut self, user: User) -> Ruling {
-        // Succession has its own tests.
-        only_if(
-            self.rooms
-                .iter()
-                .all(|room| room.has_ended || room.founder != user)
-                && self.deleted.insert(user),
-        )?;
+        only_if(self.deleted.insert(user))?;
         for room in &mut self.rooms {
             room.part(user);
             room.banned.remove(&user);
             room.blockers.remove(&user);
             room.muted[user] = Switch::Off;
+        }
+        for number in [PRIVATE, OPEN] {
+            if self.rooms[number].founder == user {
+                self.pass_on(number);
+            }
         }
         for peer in 0..USERS {
             (self.relations[user][peer], self.relations[peer][user]) = Default::default();

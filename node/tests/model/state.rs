@@ -89,6 +89,19 @@ pub(crate) struct Stored {
     pub(crate) recipients: BTreeSet<User>,
 }
 
+/// An item of a user's conversation list, apart from its messages and read positions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Listing<'a> {
+    Contact(&'a str),
+    Room {
+        members: usize,
+        is_leader: bool,
+        is_muted: bool,
+        /// By [`Setting`].
+        settings: [bool; 2],
+    },
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Model {
     /// What the first index has done about the second.
@@ -99,6 +112,9 @@ pub(crate) struct Model {
     pub(crate) sent: BTreeMap<Marker, (Chat, Option<RoomNumber>)>,
     pub(crate) texts: BTreeMap<Marker, Stored>,
     pub(crate) read: BTreeMap<(User, Chat), Marker>,
+    /// The users that have registered for push notifications.
+    pub(crate) wakeable: BTreeSet<User>,
+    pub(crate) muted_chats: BTreeSet<(User, Chat)>,
     /// The step at which a user last joined a room.
     pub(crate) joined: BTreeMap<(User, Chat), Marker>,
     pub(crate) deleted: BTreeSet<User>,
@@ -173,6 +189,54 @@ impl Model {
         let is_unread =
             |(marker, message): &(Marker, &Message)| message.author != user && Some(marker) > since;
         self.history(user, chat).take_while(is_unread).count()
+    }
+
+    /// Returns the message that a message in `chat` quotes. It may be erased or hidden.
+    pub(crate) fn quoted(&self, marker: Marker, chat: Chat) -> Option<Marker> {
+        let mut earlier = self.sent.range(..marker).rev();
+        earlier
+            .find(|(_, place)| place.0 == chat)
+            .map(|(marker, _)| *marker)
+    }
+
+    /// Returns those who see a user's read position, and whose positions it sees.
+    pub(crate) fn shares_receipts(&self, user: User, chat: Chat) -> BTreeSet<User> {
+        match chat.peer_of(user) {
+            Some(peer) if self.blocks(user, peer) || self.blocks(peer, user) => [user].into(),
+            _ => &self.participants(chat) - &self.deleted,
+        }
+    }
+
+    pub(crate) fn receipts(&self, user: User, chat: Chat) -> BTreeMap<User, Marker> {
+        let position = |reader| Some((reader, *self.read.get(&(reader, chat))?));
+        self.shares_receipts(user, chat)
+            .into_iter()
+            .filter_map(position)
+            .collect()
+    }
+
+    /// Returns `None` if the user is not in the conversation.
+    pub(crate) fn listing(&self, user: User, chat: Chat) -> Option<Listing<'static>> {
+        if let Chat::Room(room) = chat {
+            let room = &self.rooms[room];
+            return room.members.contains(&user).then(|| Listing::Room {
+                members: room.members.len(),
+                is_leader: room.rank(user) > 0,
+                is_muted: room.muted[user] != Switch::Off,
+                settings: room.settings.map(|switch| switch != Switch::Off),
+            });
+        }
+        let peer = chat.peer_of(user)?;
+        Some(Listing::Contact(
+            match (self.relations[user][peer], self.relations[peer][user]) {
+                _ if peer == user => "self",
+                (Relation::Blocked, _) => "blocked",
+                (Relation::Added, Relation::Added) => "friend",
+                (Relation::Added, _) => "outgoing",
+                (_, Relation::Added) => "incoming",
+                _ => "none",
+            },
+        ))
     }
 
     /// Erases messages with their edits and reactions.

@@ -7,7 +7,7 @@ use crate::support::TestCluster;
 use crate::support::people::{OPEN, PRIVATE, People, to_room};
 use std::time::Duration;
 use tim_wire::structs::{business, message_kind, operation};
-use tim_wire::{Command, Tid, TimMessage, TimReq, TimRoomBean};
+use tim_wire::{Command, TimRoomBean};
 use tokio::time::Instant;
 
 on_one_node_and_on_three!(
@@ -16,8 +16,6 @@ on_one_node_and_on_three!(
     members_who_were_away_get_everything_in_order,
     refusals_come_as_clients_know_them,
     what_is_told_about_a_room_changes_and_it_is_handed_over,
-    messages_within_a_room_reach_one_member,
-    nobody_is_written_to_by_whom_they_have_blocked,
     a_silent_member_delays_nobody,
 );
 
@@ -243,67 +241,6 @@ async fn what_is_told_about_a_room_changes_and_it_is_handed_over(nodes: usize) {
     assert_eq!(bean.founder, Some(people.id("b")));
     people.done("a", business::LEAVE_ROOM, &room, None).await;
     people.done("b", business::CANCEL_ROOM, &room, None).await;
-}
-
-async fn messages_within_a_room_reach_one_member(nodes: usize) {
-    let mut people = People::online(nodes, &["a", "b", "c"]).await;
-    let room = people.room("a", OPEN).await;
-    people.join("b", &room).await;
-    let mut private = TimMessage::direct(people.id("b"), operation::NORMAL);
-    private.room_tid = Some(Tid::of(room.as_str()));
-    private.data_string = Some("between us".to_owned());
-    people.at("a").send_struct(Command::Message, &private).await;
-    let mut mid = None;
-    for name in ["a", "b"] {
-        let heard = people.at(name).message().await;
-        assert_eq!(heard.data_string.as_deref(), Some("between us"), "{name}");
-        assert_eq!(heard.room_tid, Some(Tid::of(room.as_str())), "{name}");
-        mid = heard.mid;
-    }
-    // They are no friends, and outside of the room they stay strangers.
-    people.done("a", business::KICK_ROOM, &room, Some("b")).await;
-    people.at("b").notice(business::KICK_ROOM).await;
-    people.at("a").send_struct(Command::Message, &private).await;
-    let refused = people.at("a").ack(Command::Message).await;
-    assert_eq!(refused.error.unwrap().code, Some(4105));
-    // What it was sent there the receiver burns all the same, and need not name the room.
-    let erase = |to: String, od_type| TimMessage {
-        mid,
-        ..TimMessage::direct(to, od_type)
-    };
-    let burn = erase(people.id("a"), operation::BURN);
-    people.at("b").send_struct(Command::BurnMessage, &burn).await;
-    let ack = people.at("b").ack(Command::BurnMessage).await;
-    assert_eq!((ack.ok, ack.t2), (true, mid), "{ack:?}");
-    for name in ["a", "b"] {
-        let told = people.at(name).message().await;
-        assert_eq!((told.od_type, told.mid), (operation::BURN, mid), "{name}");
-    }
-}
-
-async fn nobody_is_written_to_by_whom_they_have_blocked(nodes: usize) {
-    let mut people = People::online(nodes, &["a", "b"]).await;
-    let block = TimReq {
-        rtype: Some(business::BLOCK_ROSTER),
-        node: Some(people.id("a")),
-        ..TimReq::default()
-    };
-    people.at("b").send_struct(Command::Business, &block).await;
-    assert!(people.at("b").ack(Command::Business).await.ok);
-    people.at("a").notice(business::BLOCK_ROSTER).await;
-    // The blocker can still choose to join.
-    let room = people.room("a", OPEN).await;
-    people.join("b", &room).await;
-    for kind in [operation::NORMAL, operation::STREAM] {
-        let mut private = TimMessage::direct(people.id("b"), kind);
-        private.room_tid = Some(Tid::of(room.as_str()));
-        private.data_string = Some("between us".to_owned());
-        people.at("a").send_struct(Command::Message, &private).await;
-        let refused = people.at("a").ack(Command::Message).await;
-        assert_eq!(refused.error.unwrap().code, Some(4110), "{kind}");
-    }
-    people.say("a", &room, "to all").await;
-    people.all_hear(&["a", "b"], "to all").await;
 }
 
 async fn a_silent_member_delays_nobody(nodes: usize) {

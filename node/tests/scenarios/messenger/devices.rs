@@ -11,9 +11,9 @@ use crate::support::raw::{self, Raw};
 use crate::support::receiver::Receiver;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::extension::{self, TimEvent, TimRequest, event, message, op};
+use tim_wire::extension::{TimRequest, event, message, op};
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, TimRoomBean, Token};
+use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, Token};
 
 /// Returns the session and its offline messages' texts, or the error code.
 async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
@@ -45,22 +45,6 @@ fn removal(id: &str) -> TimRequest {
         device: Some(id.to_owned()),
         ..request(op::REMOVE_DEVICE)
     }
-}
-
-async fn change_contact(client: &mut Raw, rtype: i32, account: &str) {
-    let request = TimReq {
-        rtype: Some(rtype),
-        node: Some(account.to_owned()),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &request).await;
-}
-
-async fn changed(client: &mut Raw, peer_or_room: &str) {
-    let is_about = |event: &TimEvent| event.peer.as_ref().or(event.room.as_ref()).unwrap() == peer_or_room;
-    client
-        .event_where(|event| event.kind == event::CHANGED && is_about(event))
-        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,79 +126,6 @@ async fn token_is_bound_to_its_device(it: &Administered) {
         assert_eq!(it.call(0, token, ("DELETE", &path), Value::Null).await.0, status);
     }
     assert_eq!(log_in(cluster, 0, &on("web")).await.err(), Some(4115));
-}
-
-#[tokio::test(start_paused = true)]
-async fn events_reach_opted_in_sessions_whose_view_changes() {
-    let it = Administered::start_steady(2, "[sessions]\nper_account_max = 9").await;
-    let (port, bearer) = (it.cluster.nodes[0].admin_port, format!("Bearer {}", it.admin));
-    // These sessions have not opted in. They act, and the named devices observe.
-    let mut people = People::online_at(it.cluster, &["alice", "bob", "carol"]).await;
-    let [alice_id, bob_id, carol_id] = ["alice", "bob", "carol"].map(|name| people.id(name));
-    let (mut alice, _) = device(&people.cluster, 1, "alice", "phone").await;
-    let (mut bob, _) = device(&people.cluster, 0, "bob", "phone").await;
-    let refused = alice.try_call(with_peer(op::TYPING, &bob_id)).await;
-    assert!(refused.error.is_some(), "they are not friends");
-    for (who, other) in [("alice", &bob_id), ("bob", &alice_id)] {
-        people.at(who).add_friend(other).await;
-        changed(&mut alice, &bob_id).await;
-        changed(&mut bob, &alice_id).await;
-    }
-    alice.call(with_peer(op::TYPING, &bob_id)).await;
-    let typing = bob.event(event::TYPING).await;
-    assert_eq!(
-        [typing.peer, typing.account],
-        [0, 1].map(|_| Some(alice_id.clone()))
-    );
-
-    // Bob is not told of the block: the room's event, which is queued later, is his next.
-    change_contact(people.at("alice"), business::BLOCK_ROSTER, &bob_id).await;
-    changed(&mut alice, &bob_id).await;
-    let room = people.room("bob", OPEN).await;
-    assert_eq!(bob.event(event::CHANGED).await.room.as_ref(), Some(&room));
-    for name in ["alice", "carol"] {
-        people.join(name, &room).await;
-        changed(&mut alice, &room).await;
-    }
-    let renamed = TimRoomBean {
-        topic: Some("renamed".to_owned()),
-        ..TimRoomBean::default()
-    };
-    assert!(people.modify("bob", &room, renamed).await.ok);
-    changed(&mut alice, &room).await;
-    bob.call(in_room(op::TYPING, &room)).await;
-    assert_eq!(alice.event(event::TYPING).await.account, Some(bob_id.clone()));
-
-    people.say("bob", &room, "hello").await;
-    let mid = people.hears("carol").await.mid;
-    alice
-        .call(TimRequest {
-            mid,
-            ..in_room(op::READ, &room)
-        })
-        .await;
-    let read = bob.event(event::READ).await;
-    assert_eq!((read.account, read.mid), (Some(alice_id), mid));
-
-    let (path, headers) = (
-        format!("/api/v1/accounts/{carol_id}"),
-        [("Authorization", &*bearer)],
-    );
-    let deleted = crate::support::http::request_with(port, ("DELETE", &path), &headers, b"").await;
-    assert_eq!(deleted.unwrap().0, 202);
-    changed(&mut alice, &room).await;
-    let old_client = people.at("alice");
-    old_client.ask_offline().await;
-    loop {
-        let frame = old_client.next().await.unwrap();
-        assert_ne!(frame.number, extension::COMMAND);
-        if matches!(
-            frame.command(),
-            Some(Command::OfflineMessages | Command::OfflineEnd)
-        ) {
-            break;
-        }
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -35,13 +35,15 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// A user's master key, derived from one byte.
+/// A user's master key, derived from a number.
 #[derive(Debug, Clone, Copy)]
-pub struct Master(pub u8);
+pub struct Master(pub u16);
 
 impl Master {
     pub fn key(self) -> Ed25519Key {
-        let mut seed = [self.0; 32];
+        let [low, high] = self.0.to_le_bytes();
+        let mut seed = [low; 32];
+        seed[4] ^= high;
         seed[..4].copy_from_slice(b"user");
         Ed25519Key::from_seed(&seed)
     }

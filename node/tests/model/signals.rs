@@ -1,0 +1,207 @@
+//! The events, notices, transient messages and push notifications that an allowed action causes. A refused one causes none.
+
+use crate::action::{Action, Call, Chat, Marker, OPEN, Request, RoomNumber, RoomRequest, Text, USERS, User};
+use crate::state::{Model, Relation};
+use std::collections::{BTreeMap, BTreeSet};
+use tim_wire::structs::{business, operation};
+
+/// Messages are named by their `mid`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Signal {
+    Changed(Chat),
+    Read(Chat, User, i64),
+    Typing(Chat, User),
+    Transient(Marker),
+    /// With its `odType`.
+    Erased(i8, i64),
+    /// With its `bnType`.
+    Notice(i32),
+    /// A push notification.
+    Wake,
+}
+
+impl Signal {
+    /// Whether it reaches only the modern device.
+    pub(crate) fn is_event(self) -> bool {
+        matches!(self, Self::Changed(_) | Self::Read(..) | Self::Typing(..))
+    }
+}
+
+/// The signals that users may receive. Those with `true` must arrive.
+#[derive(Default)]
+pub(crate) struct Expected(pub(crate) BTreeMap<(User, Signal), bool>);
+
+impl Expected {
+    pub(crate) fn of(
+        before: &Model,
+        after: &Model,
+        (marker, action): (Marker, Action),
+        mids: &BTreeMap<Marker, i64>,
+    ) -> Self {
+        let mut expected = Self::default();
+        let as_founder =
+            |room: RoomNumber, request| Some((before.rooms[room].founder, Request::In(room, request)));
+        let request = match action {
+            Action::As(user, _, request) => Some((user, request)),
+            Action::Api(_, Call::Greet(user, peer)) => Some((user, Request::AddFriend(peer, Text::Short))),
+            Action::Api(_, Call::AddMember(room, user)) => {
+                as_founder(room, RoomRequest::Add(user, Text::Short))
+            }
+            Action::Api(_, Call::DeleteMessage(target)) => {
+                Some((before.messages[&target].author, Request::Revoke(target)))
+            }
+            Action::Api(_, Call::DeleteRoom(room)) => {
+                for member in &before.rooms[room].members - &BTreeSet::from([before.rooms[room].founder]) {
+                    expected.notify(before.rooms[room].founder, [member], business::KICK_ROOM);
+                }
+                None
+            }
+            _ => None,
+        };
+        if let Some((user, request)) = request {
+            expected.of_messages((before, after), (marker, user, request), mids);
+            expected.of_relationships(before, user, request);
+        }
+        expected.of_views(before, after, action);
+        expected
+    }
+
+    fn add(&mut self, users: impl IntoIterator<Item = User>, signal: Signal, is_due: bool) {
+        for user in users {
+            *self.0.entry((user, signal)).or_default() |= is_due;
+        }
+    }
+
+    /// The sender's devices may get a copy.
+    fn notify(&mut self, sender: User, users: impl IntoIterator<Item = User>, kind: i32) {
+        self.add(users, Signal::Notice(kind), true);
+        self.add([sender], Signal::Notice(kind), false);
+    }
+
+    fn of_messages(
+        &mut self,
+        (before, after): (&Model, &Model),
+        (marker, user, request): (Marker, User, Request),
+        mids: &BTreeMap<Marker, i64>,
+    ) {
+        let others = |chat| &after.participants(chat) - &BTreeSet::from([user]);
+        match request {
+            Request::Send(chat, _) => {
+                let is_audible = |other: &User| {
+                    after.wakeable.contains(other) && !after.muted_chats.contains(&(*other, chat))
+                };
+                self.add(others(chat).into_iter().filter(is_audible), Signal::Wake, true);
+            }
+            Request::Stream(chat, _) => self.add(others(chat), Signal::Transient(marker), true),
+            Request::Type(chat) => self.add(others(chat), Signal::Typing(chat, user), true),
+            Request::Revoke(target) | Request::Burn(target) => {
+                let kind = if request == Request::Burn(target) {
+                    operation::BURN
+                } else {
+                    operation::REVOKE
+                };
+                let erased = Signal::Erased(kind, mids[&target]);
+                self.add(after.participants(after.sent[&target].0), erased, true);
+                self.add([user], erased, false);
+            }
+            Request::MarkRead(target) => {
+                let chat = after.sent[&target].0;
+                let read = Signal::Read(chat, user, mids[&after.read[&(user, chat)]]);
+                self.add(after.shares_receipts(user, chat), read, before.read != after.read);
+            }
+            Request::MuteChat(target, _) => {
+                self.add(
+                    [user],
+                    Signal::Changed(after.sent[&target].0),
+                    before.muted_chats != after.muted_chats,
+                );
+            }
+            _ => {}
+        }
+    }
+
+    fn of_relationships(&mut self, before: &Model, user: User, request: Request) {
+        match request {
+            Request::AddFriend(peer, _) | Request::RemoveFriend(peer) | Request::Block(peer) => {
+                let notice = match (
+                    request,
+                    before.relations[user][peer],
+                    before.relations[peer][user],
+                ) {
+                    (Request::AddFriend(..), Relation::Added, _) => None,
+                    (Request::AddFriend(..), _, Relation::Added) => Some(business::FRIEND),
+                    (Request::AddFriend(..), ..) => Some(business::ADD_ROSTER),
+                    (Request::Block(_), Relation::None, Relation::None) => Some(business::BLOCK_ROSTER),
+                    (Request::Block(_), ..) | (.., Relation::Blocked) => None,
+                    _ => Some(business::REMOVE_ROSTER),
+                };
+                let changed = Signal::Changed(Chat::between(user, peer));
+                self.add([user], changed, false);
+                if let Some(kind) = notice {
+                    self.notify(user, [peer], kind);
+                    self.add([peer], changed, true);
+                }
+            }
+            Request::In(number, request) => {
+                let (room, changed) = (&before.rooms[number], Signal::Changed(Chat::Room(number)));
+                self.add([user], changed, false);
+                match request {
+                    RoomRequest::Join(_) if number == OPEN => self.notify(user, [user], business::PASS_ROOM),
+                    RoomRequest::Join(_) => self.notify(user, room.leaders(), business::ADD_ROOM),
+                    RoomRequest::Add(target, _) if room.applicants.contains(&target) => {
+                        self.notify(user, [target], business::PASS_ROOM)
+                    }
+                    RoomRequest::Add(target, _) => self.notify(user, [target], business::PULL_ROOM),
+                    RoomRequest::Remove(target) => self.notify(user, [target], business::KICK_ROOM),
+                    RoomRequest::Reject(target) => {
+                        self.notify(user, [target], business::REFUSE_ROOM);
+                        self.add([target], changed, true);
+                    }
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A user whose view of a conversation changes gets `changed`, except that a block can be silent. Members may get it for any
+    /// operation on their room.
+    fn of_views(&mut self, before: &Model, after: &Model, action: Action) {
+        for (user, chat) in (0..USERS).flat_map(|user| Chat::all().map(move |chat| (user, chat))) {
+            let view = |model: &Model| {
+                let details = match chat {
+                    Chat::Room(room) => {
+                        Some(&model.rooms[room]).map(|room| (room.founder, room.leaders(), room.described))
+                    }
+                    Chat::Direct(..) => None,
+                };
+                model.listing(user, chat).map(|listing| (listing, details))
+            };
+            let is_concerned = match action {
+                Action::As(_, _, Request::Block(peer)) if peer == user => continue,
+                Action::As(_, _, Request::In(room, RoomRequest::Mute(target, _)))
+                | Action::Api(_, Call::Silence(room, target, _))
+                    if target == user =>
+                {
+                    chat == Chat::Room(room)
+                }
+                // The founder of a room that has ended counts as its leader.
+                Action::Api(_, Call::DeleteAccount(_)) if matches!(chat, Chat::Room(room) if before.rooms[room].founder == user) => {
+                    true
+                }
+                _ if view(before).is_none() => false,
+                Action::As(_, _, Request::In(room, _)) => chat == Chat::Room(room),
+                Action::Api(_, Call::DeleteAccount(deleted)) => {
+                    chat.peer_of(user).is_none_or(|peer| peer == deleted)
+                }
+                Action::Api(_, Call::ReadMessages(_)) => false,
+                Action::Api(_, call) => call.room().map(Chat::Room) == Some(chat),
+                _ => false,
+            };
+            let has_changed = view(before) != view(after);
+            if is_concerned || has_changed {
+                self.add([user], Signal::Changed(chat), has_changed);
+            }
+        }
+    }
+}
