@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Benchmarks one node with `tim bench` and prints Markdown tables. docs/benchmarks.md describes the method."""
+"""Benchmarks nodes and clusters with `tim bench` and prints Markdown tables. docs/benchmarks.md describes the method."""
 
 import argparse
 import os
 import resource
+import signal
 import statistics
+import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -14,6 +16,7 @@ from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
 from benchmarks.encryption import encryption
 from benchmarks.federation import federation
+from benchmarks.growth import cost, growth, scale_out
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
 from benchmarks.push import push
@@ -29,26 +32,23 @@ class Workload:
     title: str
     arguments: str
     result: Callable[[Figures], float]
-    target: float
     lower_is_better: bool = False
 
 
 WORKLOADS = {
-    "many": Workload("1,000 pairs, window 1, messages/s", "direct --pairs 1000 --window 1", rate, 2.5),
-    "8": Workload("8 pairs, window 32, messages/s", "direct --pairs 8", rate, 1.6),
-    "32": Workload("32 pairs, window 32, messages/s", "direct --pairs 32", rate, 1.5),
+    "many": Workload("1,000 pairs, window 1, messages/s", "direct --pairs 1000 --window 1", rate),
+    "8": Workload("8 pairs, window 32, messages/s", "direct --pairs 8", rate),
+    "32": Workload("32 pairs, window 32, messages/s", "direct --pairs 32", rate),
     "latency": Workload(
         "Delivery p99 at 4,000 messages/s, ms",
         "direct --pairs 8 --rate 4000",
         lambda figures: figures["delivery"]["p99Milliseconds"],
-        2.0,
         lower_is_better=True,
     ),
     "idle": Workload(
         "Bytes per idle session, 5,000 sessions",
         "idle --sessions 5000 --duration 1s",
         lambda figures: figures["bytesPerSession"],
-        1.2,
         lower_is_better=True,
     ),
 }
@@ -73,8 +73,8 @@ def measure(options: argparse.Namespace, root: Path, node: Path, name: str) -> I
 
 
 def ratio(options: argparse.Namespace, root: Path) -> None:
-    print("| Workload | Baseline | Current | Improvement | Target | Node CPU per message, µs |")
-    print("|---|---|---|---|---|---|")
+    print("| Workload | Baseline | Current | Improvement | Node CPU per message, µs |")
+    print("|---|---|---|---|---|")
     for name in options.workloads:
         workload = WORKLOADS[name]
         baseline, current = (measure(options, root, node, name) for node in (options.baseline, options.node))
@@ -82,9 +82,8 @@ def ratio(options: argparse.Namespace, root: Path) -> None:
         runs = list(zip(*zip(baseline, current, strict=True), strict=True))
         before, after = ([workload.result(figures) for figures in results] for results in runs)
         gain = (statistics.median(after) / statistics.median(before)) ** (-1 if workload.lower_is_better else 1)
-        target = f"{workload.target}×" + ("" if gain >= workload.target else ", **missed**")
         cpu = " → ".join(f"{statistics.median(map(cpu_microseconds, results)):.0f}" for results in runs)
-        cells = [workload.title, spread(before), spread(after), f"{gain:.2f}×", target, "" if name == "idle" else cpu]
+        cells = [workload.title, spread(before), spread(after), f"{gain:.2f}×", "" if name == "idle" else cpu]
         print(f"| {' | '.join(cells)} |", flush=True)
 
 
@@ -140,6 +139,21 @@ def parse() -> argparse.Namespace:
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
     part.add_argument("--conversations", nargs="+", type=positive, default=[1_000, 10_000])
     part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000])
+    sizes = argparse.ArgumentParser(add_help=False, parents=[one_node])
+    sizes.add_argument("--baseline", type=program, help="a tim-node to compare with")
+    sizes.add_argument("--runs", type=positive, default=3, help="of each build and size")
+    part = parts.add_parser("growth", parents=[sizes], help="vary the number of CPU-limited nodes and databases")
+    part.set_defaults(part=growth)
+    part.add_argument("--units", nargs="+", type=positive, default=[1, 2, 4], help="each is a node and a database")
+    part = parts.add_parser("cost", parents=[sizes], help="vary the number of nodes on one database, without limits")
+    part.set_defaults(part=cost)
+    part.add_argument("--nodes", nargs="+", type=positive, default=[1, 3, 6])
+    part.add_argument("--conversations", type=positive, default=1_000)
+    part.add_argument("--rate", type=positive, help="messages/s (default: one message in flight per conversation)")
+    part = parts.add_parser("scale-out", parents=[common], help="grow from two units to four under load")
+    part.set_defaults(part=scale_out)
+    part.add_argument("--node", type=program, help="the tim-node to measure (default: the one beside the CLI)")
+    part.add_argument("--runs", type=positive, default=3, help="before and after")
     part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
     part.set_defaults(part=repartition)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
@@ -197,16 +211,19 @@ def parse() -> argparse.Namespace:
 
 def main() -> None:
     options = parse()
+    # Unwinds the stack, which stops the servers and removes the cgroups.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with tempfile.TemporaryDirectory(prefix="tim-benchmark-") as name:
         root = Path(name)
         root.chmod(0o711)
-        # `tim up` creates the keys and certificates.
-        (root / "bench.yaml").write_text(MANIFEST)
-        run(options.tim, "--dir", root, "up", root / "bench.yaml", "--detach", "--port", free_port())
-        run(options.tim, "--dir", root, "down")
-        os.sync()
+        if options.part not in (growth, cost, scale_out):
+            # `tim up` creates the keys and certificates.
+            (root / "bench.yaml").write_text(MANIFEST)
+            run(options.tim, "--dir", root, "up", root / "bench.yaml", "--detach", "--port", free_port())
+            run(options.tim, "--dir", root, "down")
+            os.sync()
         options.part(options, root)
 
 

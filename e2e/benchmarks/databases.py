@@ -61,10 +61,11 @@ class Postgres:
         self.data.mkdir()
         if self.user:
             shutil.chown(self.data, "postgres")
-        port = free_port()
-        self.dsn = f"postgres://postgres@127.0.0.1:{port}/postgres?sslmode=disable"
+        self.port = free_port()
+        self.dsn = f"postgres://postgres@127.0.0.1:{self.port}/postgres?sslmode=disable"
         run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
-        self.control("start", "-l", self.data / "log", "-o", f"-h 127.0.0.1 -p {port} -k ''")
+        self.control("start", "-l", self.data / "log", "-o", f"-h 127.0.0.1 -p {self.port} -k ''")
+        self.pid = int((self.data / "postmaster.pid").read_text().split()[0])
 
     def control(self, *arguments: object) -> None:
         run(*self.user, self.bin / "pg_ctl", "-D", self.data, *arguments)

@@ -1,0 +1,212 @@
+"""`tim up` clusters with several nodes and PostgreSQL servers, each of which can have a CPU limit."""
+
+import json
+import os
+import shutil
+import sys
+import tempfile
+import time
+import urllib.request
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from .cgroups import Cgroup
+from .cluster import NAME
+from .databases import Postgres
+from .support import Figures, free_port, run
+from .usage import children
+
+NODE_PERCENT = 20
+DATABASE_PERCENT = 14
+SLOTS = 2**20
+SETTLE_SECONDS_MAX = 300
+THREADS_MAX = 64
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+
+def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
+    """Waits for all calls, even if one fails."""
+    with ThreadPoolExecutor(THREADS_MAX) as pool:
+        futures = [pool.submit(function, item) for item in items]
+    return [future.result() for future in futures]
+
+
+@dataclass(frozen=True)
+class Shape:
+    nodes: int
+    databases: int
+    conversations: int
+    has_limits: bool
+    empty_databases: int = 0
+
+
+@dataclass(frozen=True)
+class Node:
+    pid: int
+    admin_url: str
+
+    def get(self, path: str) -> str:
+        try:
+            with OPENER.open(f"{self.admin_url.rstrip('/')}/{path}", timeout=60) as response:
+                return str(response.read().decode())
+        except OSError as error:
+            sys.exit(f"the node at {self.admin_url} did not return /{path}: {error}")
+
+    def status(self) -> Figures:
+        status: Figures = json.loads(self.get("status"))
+        return status
+
+    def metrics(self) -> dict[str, float]:
+        """Returns each metric summed over its labels."""
+        sums: dict[str, float] = {}
+        for line in self.get("metrics").splitlines():
+            if line.startswith("tim_"):
+                series, _, value = line.rpartition(" ")
+                name = series.partition("{")[0]
+                sums[name] = sums.get(name, 0) + float(value)
+        return sums
+
+
+def install(root: Path, tim: Path, node: Path) -> Path:
+    """Returns a copy of the CLI that starts this node binary: `tim up` runs the tim-node beside it."""
+    directory = Path(tempfile.mkdtemp(dir=root))
+    (directory / "tim-node").symlink_to(node)
+    try:
+        os.link(tim, directory / "tim")
+    except OSError:
+        shutil.copy(tim, directory / "tim")
+    return directory / "tim"
+
+
+def manifest(shape: Shape, databases: list[Postgres]) -> str:
+    names = [f"d{number}" for number in range(len(databases))]
+    layout = [{"from": SLOTS * n // shape.databases, "database": names[n]} for n in range(shape.databases)]
+    config = {
+        "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
+        "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
+    }
+    spec = {
+        "replicas": shape.nodes,
+        "databases": [{"name": name, "dsnSecretRef": {"name": name}} for name in names],
+        "partitioning": {"layout": layout},
+        "config": {"inline": config},
+    }
+    cluster = {"apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": NAME}, "spec": spec}
+    secrets = [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"dsn": database.dsn}}
+        for name, database in zip(names, databases, strict=True)
+    ]
+    return "\n---\n".join(map(json.dumps, [cluster, *secrets]))
+
+
+class Deployment:
+    def __init__(self, root: Path, program: Path, shape: Shape) -> None:
+        self.program, self.shape = program, shape
+        self.directory = Path(tempfile.mkdtemp(dir=root))
+        self.directory.chmod(0o711)
+        self.nodes: list[Node] = []
+        self.databases: list[Postgres] = []
+        self.addresses: list[Figures] = []
+        self.limits: list[tuple[Cgroup, int]] = []
+        self.processes = ExitStack()
+
+    def tim(self, arguments: str) -> str:
+        return run(self.program, "--dir", self.directory, *arguments.split())
+
+    def start(self) -> None:
+        in_parallel(self.start_database, range(self.shape.databases + self.shape.empty_databases))
+        path = self.directory / "bench.yaml"
+        path.write_text(manifest(self.shape, self.databases))
+        self.processes.callback(self.stop_nodes)
+        run(self.program, "--dir", self.directory, "up", path, "--detach", "--port", free_port())
+        self.settle()
+
+    def stop_nodes(self) -> None:
+        if (self.directory / ".tim" / NAME).exists():
+            self.tim("down")
+
+    def start_database(self, number: int) -> None:
+        directory = self.directory / f"server-{number}"
+        directory.mkdir()
+        directory.chmod(0o711)
+        database = self.processes.enter_context(closing(Postgres(directory)))
+        self.databases.append(database)
+        self.confine(database.pid, DATABASE_PERCENT)
+
+    def confine(self, pid: int, percent: int) -> None:
+        if self.shape.has_limits:
+            group = Cgroup()
+            self.limits.append((group, percent))
+            group.add(pid)
+            for child in children(pid):
+                group.add(child)
+
+    def settle(self) -> None:
+        """Finds new nodes, and waits until the cluster has no start-up work left."""
+        for found in json.loads(self.tim("status --wait-for healthy --timeout 5m -o json"))["nodes"]:
+            if (node := Node(found["pid"], found["adminUrl"])) not in self.nodes:
+                self.nodes.append(node)
+                self.addresses.append(node.status()["addresses"])
+                self.confine(node.pid, NODE_PERCENT)
+        deadline = time.monotonic() + SETTLE_SECONDS_MAX
+        while pending := [work for node in self.nodes for work in self.pending_work(node)]:
+            if time.monotonic() > deadline:
+                sys.exit(f"the cluster did not settle within {SETTLE_SECONDS_MAX} s: {', '.join(pending)}")
+            time.sleep(0.25)
+
+    def pending_work(self, node: Node) -> list[str]:
+        status, count = node.status(), len(self.nodes)
+        control, level = status["control"], status["featureLevel"]
+        done = {
+            f"reports {status['causes']}": status["ready"] and not status["causes"],
+            "misses peers": Counter(each["state"] for each in status["view"]["members"]) == {"serving": count},
+            # The control group grows to an odd number of voters, at most five.
+            "awaits the control group": control["leader"] and len(control["voters"]) == (min(count, 5) - 1) | 1,
+            "awaits the feature level": level["active"] == level["supported"],
+            "awaits a migration": not node.metrics().get("tim_migration_pending"),
+            "awaits a repartition": status["repartition"] is None,
+        }
+        return [f"{status['node']} {work}" for work, is_done in done.items() if not is_done]
+
+    @contextmanager
+    def limited(self) -> Iterator[None]:
+        try:
+            for group, percent in self.limits:
+                group.limit(percent)
+            yield
+        finally:
+            for group, _ in self.limits:
+                group.limit(None)
+
+    def close(self) -> None:
+        with ExitStack() as stack:
+            for group, _ in self.limits:
+                stack.callback(group.close)
+            self.processes.close()
+
+
+@contextmanager
+def deployed(root: Path, plans: list[tuple[Path, Shape]]) -> Iterator[list[Deployment]]:
+    """Starts a cluster for each pair of a CLI from `install` and a shape."""
+    if (kind := run("stat", "--file-system", "--format=%T", root).strip()) in ("tmpfs", "ramfs"):
+        sys.exit(f"{root.parent} is a {kind}, so commits would not be flushed. Set TMPDIR to a directory on a disk.")
+    if not shutil.which("ss"):
+        sys.exit("ss, which counts connections and packets, is not in PATH. Install iproute2.")
+    if any(shape.has_limits for _, shape in plans):
+        # Reports a missing permission before anything starts.
+        Cgroup().close()
+    deployments = [Deployment(root, program, shape) for program, shape in plans]
+    try:
+        in_parallel(Deployment.start, deployments)
+        os.sync()
+        yield deployments
+    finally:
+        in_parallel(Deployment.close, deployments)

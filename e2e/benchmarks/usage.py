@@ -1,0 +1,54 @@
+"""Reads CPU time and TCP statistics from Linux."""
+
+import os
+import re
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from .support import run
+
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+
+
+def children(pid: int) -> list[int]:
+    return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+def own_cpu_seconds(pid: int) -> float:
+    # The clock ID that clock_getcpuclockid(3) returns. /proc has a resolution of only 10 ms.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def cpu_seconds(pid: int) -> float:
+    """Returns the CPU time of a process and of its running and exited children."""
+    try:
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        seconds = own_cpu_seconds(pid) + (int(fields[13]) + int(fields[14])) / TICKS_PER_SECOND
+        running = children(pid)
+    except OSError as error:
+        sys.exit(f"cannot read the CPU time of process {pid}, which has probably crashed: {error}")
+    for child in running:
+        with suppress(OSError):
+            seconds += own_cpu_seconds(child)
+    return seconds
+
+
+def machine_cpu_seconds() -> float:
+    """Returns a counter of the time that all cores together were not idle."""
+    total, *lines = Path("/proc/stat").read_text().splitlines()
+    idle, iowait = map(int, total.split()[4:6])
+    return time.monotonic() * sum(line.startswith("cpu") for line in lines) - (idle + iowait) / TICKS_PER_SECOND
+
+
+def connections(port: int) -> int:
+    return len(run("ss", "-tnH", "state", "established", f"sport = :{port}").splitlines())
+
+
+def packets_sent(ports: list[int]) -> dict[str, int]:
+    """Returns the number of TCP segments with data that each end of each connection to these ports has sent."""
+    condition = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
+    text = run("ss", "-tinHO", "state", "established", f"( {condition} )")
+    found = re.findall(r"(\S+:\d+) +(\S+:\d+) .*\bdata_segs_out:(\d+)", text)
+    return {f"{local} {remote}": int(count) for local, remote, count in found}
