@@ -466,6 +466,8 @@ log_filter = "info,tim_node=debug"
     pub async fn advance(&self, duration: Duration) {
         assert!(self.network.is_some(), "advancing needs paused time");
         tokio::time::sleep(duration).await;
+        // The test's runtime may have taken the last step before those of the nodes.
+        virtual_time::settle();
     }
 
     /// What a node has logged.

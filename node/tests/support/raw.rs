@@ -216,9 +216,9 @@ impl Raw {
 
     async fn receive(&mut self) -> Option<ServerFrame> {
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.socket.next())
-                .await
-                .expect("a frame in time")?;
+            let message = tokio::time::timeout(PATIENCE, self.socket.next()).await;
+            let message =
+                message.unwrap_or_else(|_| panic!("no frame in time; unread: {:?}", self.waiting))?;
             match message.ok()? {
                 Message::Binary(frame) => {
                     assert!(!self.is_like_atim || frame.len() <= SMALL_FRAME_BYTES);
