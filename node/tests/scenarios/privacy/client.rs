@@ -11,6 +11,7 @@ use crate::support::receiver::Receiver;
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::Value;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Error, Protection, RecoveryKey, Status};
 use tim_client::messenger::{Chat, MessengerOptions, TransferError, Update};
 use tim_client::{CloseReason, Credentials, Event, Events, Options};
@@ -462,6 +463,8 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
             .await
             .unwrap();
         devices.push(device);
+        // Replicates this login before the next: concurrent ones can get the same class, which logs one device out.
+        cluster.advance(Duration::from_secs(2)).await;
         until_all_list(&devices, devices.len()).await;
     }
 
