@@ -154,7 +154,7 @@ impl Inbox for Arc<Shared> {
     fn arrived(&self, message: &TimMessage) {
         let elapsed = self.start.elapsed();
         let text = message.data_string.as_deref();
-        let Some((sequence, sent)) = payload::of_this_run(text, message.timestamp, elapsed) else {
+        let Some((sequence, sent)) = text.and_then(payload::read) else {
             return;
         };
         let first = {

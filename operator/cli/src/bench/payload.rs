@@ -1,43 +1,26 @@
-//! The text of a message: its number among those of its sender, when it was sent, and dots.
+//! The text of a message: its number among those of its sender, when it was sent, its run, and dots.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
-/// Clocks of server and tool may differ by a little.
-const CLOCK_SKEW: Duration = Duration::from_secs(5);
+/// Identifies this process's messages. A login also delivers the unconfirmed ones of earlier runs.
+static RUN: LazyLock<String> = LazyLock::new(|| format!("{:08x}", rand::random::<u32>()));
 
-/// `SEQUENCE NANOSECONDS` and dots up to the wanted length.
+/// `SEQUENCE NANOSECONDS RUN` and dots up to the wanted length.
 pub(super) fn write(sequence: u64, since_start: Duration, bytes: usize) -> String {
-    let mut text = format!("{sequence} {} ", since_start.as_nanos());
+    let mut text = format!("{sequence} {} {} ", since_start.as_nanos(), *RUN);
     while text.len() < bytes {
         text.push('.');
     }
     text
 }
 
-/// Sequence and time of a payload.
+/// Returns the sequence and time of a payload, unless another run wrote it.
 pub(super) fn read(text: &str) -> Option<(u64, Duration)> {
     let mut parts = text.split(' ');
     let sequence = parts.next()?.parse().ok()?;
     let nanoseconds = parts.next()?.parse().ok()?;
-    Some((sequence, Duration::from_nanos(nanoseconds)))
-}
-
-/// Sequence and time of a stored message of this run; nothing of others, which come again to those who had not confirmed
-/// them. Their times since their own start may look like this run's; those that the server gave do not.
-pub(super) fn of_this_run(
-    text: Option<&str>,
-    timestamp: Option<i64>,
-    elapsed: Duration,
-) -> Option<(u64, Duration)> {
-    let (sequence, sent) = text.and_then(read)?;
-    let earlier = timestamp.is_some_and(|time| is_of_earlier_run(time, elapsed));
-    (sent <= elapsed && !earlier).then_some((sequence, sent))
-}
-
-fn is_of_earlier_run(unix_nanoseconds: i64, elapsed: Duration) -> bool {
-    let now = jiff::Timestamp::now().as_nanosecond();
-    let age = now - i128::from(unix_nanoseconds);
-    age > i128::try_from((elapsed + CLOCK_SKEW).as_nanos()).unwrap_or(i128::MAX)
+    (parts.next()? == *RUN).then(|| (sequence, Duration::from_nanos(nanoseconds)))
 }
 
 #[cfg(test)]
@@ -55,16 +38,6 @@ mod tests {
     #[test]
     fn what_an_earlier_run_sent_is_told_apart() {
         let text = write(3, Duration::from_secs(1), 16);
-        let at = |age: i64| {
-            let now = i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap();
-            of_this_run(
-                Some(&text),
-                Some(now - age * 1_000_000_000),
-                Duration::from_secs(2),
-            )
-        };
-        assert_eq!(at(1), Some((3, Duration::from_secs(1))));
-        assert_eq!(at(60), None);
-        assert_eq!(of_this_run(Some(&text), None, Duration::from_millis(500)), None);
+        assert_eq!(read(&text.replace(&*RUN, "earlier")), None);
     }
 }

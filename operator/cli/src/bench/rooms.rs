@@ -154,7 +154,7 @@ impl Inbox for Place {
         let room = &self.room;
         let elapsed = room.start.elapsed();
         let text = message.data_string.as_deref();
-        let Some((sequence, sent)) = payload::of_this_run(text, message.timestamp, elapsed) else {
+        let Some((sequence, sent)) = text.and_then(payload::read) else {
             return;
         };
         let member = room.members.get(self.place);
