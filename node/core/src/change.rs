@@ -46,6 +46,8 @@ impl Change {
     #[must_use]
     pub fn of(submission: &Submission, outcome: Outcome<'_>) -> Option<Self> {
         match submission.operation {
+            // Replication resends old events. Notifying again could reveal the silent change that caused the resend.
+            _ if outcome.is_retry && submission.replicated.is_some() => None,
             Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount => {
                 Some(Self::of_contact(submission, outcome.kind))
             }
@@ -123,12 +125,13 @@ impl Change {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::conversation::{Baseline, Replicated};
     use crate::fixture::account;
     use crate::id::{ContentHash, ConversationId, DeviceClass, MessageKey};
 
-    /// Returns who is notified when "a" does something to "b".
-    fn notified(operation: Operation, kind: EntryKind, moves: Option<&RoomMove>) -> Option<(String, Scope)> {
-        let submission = Submission {
+    /// "a" does something to "b".
+    fn submission(operation: Operation) -> Submission {
+        Submission {
             key: MessageKey([1; 16]),
             conversation: ConversationId([2; 16]),
             sender: account("a"),
@@ -143,14 +146,31 @@ mod tests {
             body: bytes::Bytes::new(),
             replicated: None,
             federated: None,
+        }
+    }
+
+    #[test]
+    fn a_retry_notifies_again_but_a_resent_event_does_not() {
+        let outcome = Outcome {
+            kind: EntryKind::FriendRemoved,
+            audience: &[],
+            moves: None,
+            is_retry: true,
         };
+        let mut submission = submission(Operation::RemoveFriend);
+        assert!(Change::of(&submission, outcome).is_some());
+        submission.replicated = Some(Replicated::Baseline(Baseline::default()).into());
+        assert!(Change::of(&submission, outcome).is_none());
+    }
+
+    fn notified(operation: Operation, kind: EntryKind, moves: Option<&RoomMove>) -> Option<(String, Scope)> {
         let outcome = Outcome {
             kind,
             audience: &[],
             moves,
             is_retry: false,
         };
-        let change = Change::of(&submission, outcome)?;
+        let change = Change::of(&submission(operation), outcome)?;
         Some((
             change.affected.iter().map(AccountId::as_str).collect(),
             change.scope,
