@@ -9,9 +9,11 @@ use tim_core::id::{Mid, Seq};
 use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 
 use super::details::{Preview, Target};
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
 use crate::queries::Query;
+use crate::read;
 use crate::schema::{LANE, MESSAGE};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
@@ -192,29 +194,31 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns the entries of some kinds, or of all if `kinds` is empty, each range newest first. Every position is its own key row, because MariaDB would
-    /// read the whole conversation to join a range.
+    /// Returns the entries of some kinds, or of all if `kinds` is empty, each range newest first.
     async fn look_up<P: Send + Sync>(
         &self,
         recents: &[Recent<'_, P>],
         ranges: &[Range],
         kinds: &[EntryKind],
     ) -> Result<Vec<Found>, StoreError> {
-        let (mut keys, mut positions) = (KeyRows::new(), Vec::new());
+        // MariaDB would read the whole conversation to join a range, so there every position is its own key row.
+        let (step, within) = match self.engine() {
+            Engine::MySql => (1, "m.seq = k.low"),
+            Engine::Postgres | Engine::Sqlite => (usize::MAX, "m.seq BETWEEN k.low AND k.high"),
+        };
+        let mut keys = KeyRows::new();
         for (index, (after, until)) in ranges {
-            for seq in (after.0 + 1..=until.0).rev() {
-                recents[*index]
-                    .target
-                    .key_row(&mut keys, positions.len())
-                    .number(seq as i64);
-                positions.push((*index, Seq(seq)));
+            for low in (after.0 + 1..=until.0).step_by(step) {
+                let row = recents[*index].target.key_row(&mut keys, *index);
+                row.number(low as i64).number(until.0 as i64);
             }
         }
         let columns = [
             KeyColumn::Number("place"),
             KeyColumn::Number("slot"),
             KeyColumn::Bytes("conversation"),
-            KeyColumn::Number("seq"),
+            KeyColumn::Number("low"),
+            KeyColumn::Number("high"),
         ];
         let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
             let codes: Vec<_> = kinds.iter().map(|kind| kind.to_code().to_string()).collect();
@@ -226,14 +230,15 @@ impl Transaction {
                 "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
                  CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed) \
                  FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
-                 AND m.lane = {LANE} AND m.seq = k.seq{of_kinds}",
+                 AND m.lane = {LANE} AND {within}{of_kinds}",
                 keys = key_rows(self.engine(), &columns),
                 join = join(self.engine()),
             )
         });
         let mut found = Vec::new();
         for row in self.rows_found(query).await? {
-            let (index, seq) = positions[self.database.index_of(&row)?];
+            let index = self.database.index_of(&row)?;
+            let seq = Seq(read::number(&row, 1).map_err(|error| self.database.error(error))?);
             let row = (self.length(&row, 6)? <= SMALL_BYTES as i64).then_some(row);
             found.push(Found { index, seq, row });
         }
