@@ -285,8 +285,7 @@ pub(crate) fn condition(
     let Some(row) = &behind.0 else {
         return ("slot >= ? AND slot < ?".to_owned(), range.values());
     };
-    let slot = row.first().map_or(0, Cell::as_number);
-    let mut values: Vec<Value> = vec![(slot as i32).into(), (range.until.0 as i32).into()];
+    let mut values: Vec<Value> = vec![(range.until.0 as i32).into()];
     let keys: Vec<(&str, Value)> = table
         .key()
         .iter()
@@ -295,7 +294,8 @@ pub(crate) fn condition(
         .collect();
     let text = match engine {
         Engine::MySql => {
-            let mut text = String::new();
+            values.push((row.first().map_or(0, Cell::as_number) as i32).into());
+            let mut text = "slot >= ? AND ".to_owned();
             for (place, (name, value)) in keys.iter().enumerate() {
                 values.push(value.clone());
                 if place + 1 < keys.len() {
@@ -308,13 +308,14 @@ pub(crate) fn condition(
             text.push_str(&"))".repeat(keys.len() - 1));
             text
         }
+        // Given a second lower bound, SQLite would search from the start of the slot.
         Engine::Sqlite | Engine::Postgres => {
             let names: Vec<&str> = keys.iter().map(|(name, _)| *name).collect();
             values.extend(keys.iter().map(|(_, value)| value.clone()));
             format!("({}) > ({})", names.join(", "), vec!["?"; names.len()].join(", "))
         }
     };
-    (format!("slot >= ? AND slot < ? AND {text}"), values)
+    (format!("slot < ? AND {text}"), values)
 }
 
 #[cfg(test)]
@@ -336,16 +337,13 @@ mod tests {
         let (text, values) = condition(Engine::MySql, &ACCOUNT_CONVERSATION, range, &behind);
         assert_eq!(
             text,
-            "slot >= ? AND slot < ? AND (slot > ? OR (slot = ? AND (account > ? OR (account = ? AND conversation > ?))))"
+            "slot < ? AND slot >= ? AND (slot > ? OR (slot = ? AND (account > ? OR (account = ? AND conversation > ?))))"
         );
         assert_eq!(values.len(), text.matches('?').count());
-        assert_eq!(values[..4], [7_i32, 9, 7, 7].map(Value::from));
+        assert_eq!(values[..4], [9_i32, 7, 7, 7].map(Value::from));
         let (text, values) = condition(Engine::Postgres, &ACCOUNT_CONVERSATION, range, &behind);
-        assert_eq!(
-            text,
-            "slot >= ? AND slot < ? AND (slot, account, conversation) > (?, ?, ?)"
-        );
-        assert_eq!(values.len(), 5);
+        assert_eq!(text, "slot < ? AND (slot, account, conversation) > (?, ?, ?)");
+        assert_eq!(values.len(), 4);
         let (_, values) = condition(Engine::Postgres, &ACCOUNT_CONVERSATION, range, &Behind(None));
         assert_eq!(values, [5_i32, 9].map(Value::from));
     }
