@@ -1,9 +1,10 @@
 //! Copying a range in key order, with a checkpoint in the target: after a crash it goes on where the target's last
 //! commit left it.
 
+use futures::future::join;
 use tim_core::repartition::Done;
 
-use super::rows::{Behind, Piece};
+use super::rows::{Behind, MAX_PIECE_ROWS, Piece};
 use super::{Move, refuse};
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -15,6 +16,8 @@ use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const CHECKPOINTS: &str = "tim_copy";
+/// Most pieces in one step of the copy or the verification. Each is read while the previous one is processed.
+const PIECES_PER_STEP: usize = 4;
 
 /// Rows or primary keys of one table.
 pub(super) type Batch = (&'static Table, Vec<Row>);
@@ -28,7 +31,7 @@ pub(super) struct Checkpoint {
 }
 
 impl Move<'_> {
-    /// Copies the next piece behind the target's checkpoint.
+    /// Copies the next pieces of one table, each with its own checkpoint.
     pub(super) async fn copy_chunk(&self) -> Result<Done, StoreError> {
         let fence = self.announce_source().await?;
         if self.has_moved(&fence) {
@@ -39,7 +42,7 @@ impl Move<'_> {
         }
         self.announce_copy(&fence).await?;
         let checkpoints = self.checkpoints().await?;
-        let Some((table, checkpoint)) = MOVING
+        let Some((table, mut checkpoint)) = MOVING
             .into_iter()
             .map(|table| (table, checkpoints.iter().find(|(code, _)| *code == table.code)))
             .map(|(table, found)| (table, found.map(|(_, found)| found.clone()).unwrap_or_default()))
@@ -51,20 +54,39 @@ impl Move<'_> {
             });
         };
         let source = self.source()?;
-        let piece = self.read_piece(source, table, &checkpoint.behind).await?;
-        source.authenticate(table, &piece.rows)?;
-        let rows = piece.rows.len() as u64;
-        let next = Checkpoint {
-            behind: piece.rows.last().map_or(checkpoint.behind.clone(), |row| {
-                Behind(Some(table.key_of(row).to_vec()))
-            }),
-            rows: checkpoint.rows + rows,
-            done: piece.last,
-        };
-        let finished = piece.last && std::ptr::eq(table, MOVING[MOVING.len() - 1]);
-        self.write_target(&[(table, piece.rows)], Some((table, &next)))
-            .await?;
-        Ok(Done::Copied { rows, finished })
+        let copied_before = checkpoint.rows;
+        let mut next = Some(self.read_piece(source, table, &checkpoint.behind).await?);
+        for number in 1..=PIECES_PER_STEP {
+            let Some(piece) = next else { break };
+            source.authenticate(table, &piece.rows)?;
+            let ahead = read_ahead_from(table, &piece, number);
+            checkpoint = Checkpoint {
+                behind: (piece.rows.last())
+                    .map_or(checkpoint.behind, |row| Behind(Some(table.key_of(row).to_vec()))),
+                rows: checkpoint.rows + piece.rows.len() as u64,
+                done: piece.last,
+            };
+            let batches = [(table, piece.rows)];
+            let write = self.write_target(&batches, Some((table, &checkpoint)));
+            let (written, read) = Box::pin(join(write, self.read_ahead(source, table, ahead.as_ref()))).await;
+            next = written.and(read)?;
+        }
+        Ok(Done::Copied {
+            rows: checkpoint.rows - copied_before,
+            finished: checkpoint.done && std::ptr::eq(table, MOVING[MOVING.len() - 1]),
+        })
+    }
+
+    pub(super) async fn read_ahead(
+        &self,
+        database: &Database,
+        table: &'static Table,
+        behind: Option<&Behind>,
+    ) -> Result<Option<Piece>, StoreError> {
+        match behind {
+            Some(behind) => self.read_piece(database, table, behind).await.map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Records the term in the source's fence and returns that fence.
@@ -145,6 +167,13 @@ impl Move<'_> {
             })
             .await
     }
+}
+
+/// Returns where a step continues after its piece with this number. It ends at the table's end and at large rows.
+pub(super) fn read_ahead_from(table: &Table, piece: &Piece, number: usize) -> Option<Behind> {
+    let continues = number < PIECES_PER_STEP && piece.rows.len() == MAX_PIECE_ROWS;
+    let last = piece.rows.last().filter(|_| continues)?;
+    Some(Behind(Some(table.key_of(last).to_vec())))
 }
 
 impl Transaction {

@@ -1,12 +1,14 @@
-//! Compares source and target row by row, one piece per step, and repairs the target where they differ.
+//! Compares source and target row by row, a few pieces per step, and repairs the target where they differ.
 //!
 //! Writes and drains may run concurrently. The target is read before the source, and no row is deleted while a range is
 //! being copied, so a correct copy is either identical or, if the source has a change record for it, older or missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::join;
 use tim_core::repartition::Done;
 
+use super::copy::read_ahead_from;
 use super::rows::{Behind, Piece};
 use super::{Move, refuse};
 use crate::connection::Isolation;
@@ -72,8 +74,14 @@ struct Comparison {
     to_delete: Vec<Row>,
 }
 
+impl Comparison {
+    fn differs(&self) -> bool {
+        !self.to_write.is_empty() || !self.to_delete.is_empty()
+    }
+}
+
 impl Move<'_> {
-    /// Compares the piece that follows the cursor `after`.
+    /// Compares the pieces that follow the cursor `after`.
     pub(super) async fn verify(&self, after: &[u8]) -> Result<Done, StoreError> {
         let cursor = Cursor::decode(after)
             .ok_or_else(|| refuse(&self.plan.source, "the verification cursor is invalid"))?;
@@ -88,8 +96,8 @@ impl Move<'_> {
         }
         self.announce_copy(&fence).await?;
         let table = MOVING[cursor.table];
-        let comparison = self.compare_piece(table, &cursor.behind).await?;
-        if !comparison.to_write.is_empty() || !comparison.to_delete.is_empty() {
+        let comparison = Box::pin(self.compare_pieces(table, cursor.behind.clone())).await?;
+        if comparison.differs() {
             self.repair(table, &comparison).await?;
             return Ok(Done::Verified {
                 equal: false,
@@ -109,8 +117,37 @@ impl Move<'_> {
         })
     }
 
-    async fn compare_piece(&self, table: &'static Table, behind: &Behind) -> Result<Comparison, StoreError> {
-        let copy = self.read_piece(self.target()?, table, behind).await?;
+    /// Returns the comparison of the step's last piece, with the identical rows of all. A difference ends the step.
+    async fn compare_pieces(
+        &self,
+        table: &'static Table,
+        mut behind: Behind,
+    ) -> Result<Comparison, StoreError> {
+        let target = self.target()?;
+        let mut copy = self.read_piece(target, table, &behind).await?;
+        let (mut number, mut identical) = (1, 0);
+        loop {
+            let ahead = read_ahead_from(table, &copy, number);
+            let read = self.read_ahead(target, table, ahead.as_ref());
+            let (comparison, next) = join(self.compare_piece(table, &behind, copy), read).await;
+            let mut comparison = comparison?;
+            comparison.identical += identical;
+            match ahead.zip(next?) {
+                // The source's piece ends earlier if the target lags.
+                Some((ahead, next)) if ahead.0 == comparison.last_key && !comparison.differs() => {
+                    (behind, copy, number, identical) = (ahead, next, number + 1, comparison.identical);
+                }
+                _ => return Ok(comparison),
+            }
+        }
+    }
+
+    async fn compare_piece(
+        &self,
+        table: &'static Table,
+        behind: &Behind,
+        copy: Piece,
+    ) -> Result<Comparison, StoreError> {
         let source = self.source()?;
         let snapshot = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
         let original = snapshot.read_piece(table, self.range(), behind).await?;

@@ -7,7 +7,7 @@ use crate::support::{Engine, append_one, database_name, on_every_engine, state_o
 
 on_every_engine!(
     counts_match_the_rows_of_the_range,
-    verification_is_bounded_within_one_conversation
+    copy_and_verification_are_bounded_within_one_conversation
 );
 
 async fn counts_match_the_rows_of_the_range(engine: Engine) {
@@ -41,27 +41,38 @@ async fn counts_match_the_rows_of_the_range(engine: Engine) {
     assert_eq!(pieces.iter().sum::<u64>(), rows);
 }
 
-async fn verification_is_bounded_within_one_conversation(engine: Engine) {
+async fn copy_and_verification_are_bounded_within_one_conversation(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let source = store.database(&database_name("d0")).unwrap();
     let pair = moving_pair();
     pair.befriend(&source).await;
-    split.copied(&store).await;
-    for _ in 0..9 {
-        let messages = (0..250).map(|_| pair.message(b"late")).collect();
-        let version = state_of(&source, &pair).await.version.0;
-        append_one(&source, pair.batch(version, messages)).await;
-    }
-    // Of 2,252 messages, the target has only the first two, and later the first 1,025.
+    let send = async |batches| {
+        for _ in 0..batches {
+            let messages = (0..250).map(|_| pair.message(b"text")).collect();
+            let version = state_of(&source, &pair).await.version.0;
+            append_one(&source, pair.batch(version, messages)).await;
+        }
+    };
+    send(17).await;
+    split.step(&store, Step::PrepareTarget).await;
+    split.step(&store, Step::MarkSource).await;
+    let mut pieces = split.copied_pieces(&store).await;
+    pieces.retain(|rows| *rows > 10);
+    assert_eq!(pieces, [4_096, 156]);
+    send(5).await;
+    // Of 5,502 messages, the target has the first 4,252, and later 5,275.
     assert!(split.is_equal(&store).await);
     split.step(&store, Step::DrainChanges).await;
     assert!(split.is_equal(&store).await);
     split.drain_all(&store).await;
     let mut pieces = verify(&store, &split.plan).await.unwrap().unwrap();
     pieces.retain(|rows| *rows > 1);
-    assert_eq!(pieces, [1_024, 1_024, 204]);
+    assert_eq!(pieces, [4_096, 1_406]);
 
-    split.target.sql("DELETE FROM tim_message WHERE seq = 1025").await;
-    assert!(!split.is_equal(&store).await, "drained rows are compared");
+    for seq in [1_025, 4_096, 5_121] {
+        let damage = format!("DELETE FROM tim_message WHERE seq = {seq}");
+        split.target.sql(&damage).await;
+        assert!(!split.is_equal(&store).await, "{damage}");
+    }
 }
