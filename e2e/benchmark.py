@@ -17,6 +17,7 @@ from benchmarks.datacenters import datacenters
 from benchmarks.encryption import encryption
 from benchmarks.federation import federation
 from benchmarks.growth import cost, growth, scale_out
+from benchmarks.idle import idle
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
 from benchmarks.push import push
@@ -154,6 +155,10 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=scale_out)
     part.add_argument("--node", type=program, help="the tim-node to measure (default: the one beside the CLI)")
     part.add_argument("--runs", type=positive, default=3, help="before and after")
+    part = parts.add_parser("idle", parents=[one_node], help="measure the periodic checks of idle sessions")
+    part.set_defaults(part=idle)
+    part.add_argument("--baseline", type=program, help="a tim-node to compare with")
+    part.add_argument("--conversations", type=positive, default=200, help="of each session")
     part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
     part.set_defaults(part=repartition)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
