@@ -7,6 +7,7 @@
 mod accounts;
 mod admin;
 mod attachments;
+mod backup;
 mod data_center;
 mod drain;
 mod federation;
@@ -41,6 +42,7 @@ pub use admin::{
     is_administrator_name,
 };
 pub use attachments::{Attachments, S3};
+pub use backup::{Backup, is_backup_name};
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
 pub use drain::Drain;
 pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
@@ -83,6 +85,8 @@ pub struct NodeConfig {
     pub storage: Storage,
     /// File storage and its limits.
     pub attachments: Attachments,
+    /// Where backups are stored.
+    pub backup: Backup,
     /// Initial partition map of a new cluster.
     pub partitioning: Partitioning,
     /// Replication between data centres.
@@ -125,6 +129,7 @@ impl NodeConfig {
         self.membership.validate()?;
         self.storage.validate()?;
         self.attachments.validate()?;
+        self.backup.validate()?;
         self.partitioning.validate(&self.storage.databases)?;
         self.data_center.validate()?;
         self.federation.validate()?;
