@@ -39,18 +39,40 @@ pub struct Attachments {
 pub struct S3 {
     /// Name of an existing bucket.
     pub bucket: String,
-    /// `https://` or `http://` URL of an S3-compatible server, which is addressed in path style. Empty selects AWS.
+    /// `https://` or `http://` URL of an S3-compatible server, without the bucket's name. Empty selects AWS.
     pub endpoint: String,
+    /// Address the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+    pub virtual_hosted_style: bool,
     /// Region of the bucket.
     pub region: String,
     /// Prefix of all object names, such as `chat/production`.
     pub prefix: String,
-    /// File with the access key ID. Read for each request. There is no other source of credentials.
+    /// Source of the credentials. The node never falls back to another source.
+    pub credentials: S3Credentials,
+    /// File with the access key ID, for `credentials = "static"`. Read for each request.
     pub access_key_id_file: PathBuf,
     /// File with the secret access key. Read for each request.
     pub secret_access_key_file: PathBuf,
+    /// File with the session token of temporary keys. Read for each request. Empty sends no token.
+    pub session_token_file: PathBuf,
     /// PEM file with the certificate authorities to trust for the endpoint. Empty uses the system's.
     pub ca_file: PathBuf,
+}
+
+/// Source of the credentials for an S3 bucket.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum S3Credentials {
+    /// The keys in `access_key_id_file` and `secret_access_key_file`.
+    #[default]
+    Static,
+    /// IAM roles for service accounts (IRSA), from `AWS_ROLE_ARN` and `AWS_WEB_IDENTITY_TOKEN_FILE`.
+    WebIdentity,
+    /// EKS Pod Identity or an ECS task role, from the `AWS_CONTAINER_*` variables.
+    Container,
+    /// The role of the EC2 instance, from its metadata service (IMDSv2).
+    Instance,
 }
 
 impl Default for Attachments {
@@ -74,10 +96,13 @@ impl Default for S3 {
         Self {
             bucket: String::new(),
             endpoint: String::new(),
+            virtual_hosted_style: false,
             region: "us-east-1".to_owned(),
             prefix: String::new(),
+            credentials: S3Credentials::default(),
             access_key_id_file: PathBuf::new(),
             secret_access_key_file: PathBuf::new(),
+            session_token_file: PathBuf::new(),
             ca_file: PathBuf::new(),
         }
     }
@@ -91,7 +116,7 @@ impl Attachments {
     }
 
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
-        self.s3.validate()?;
+        self.s3.validate("attachments.s3")?;
         if self.s3.is_enabled() && !self.directory.as_os_str().is_empty() {
             return Err(LoadError::invalid(
                 "attachments.directory",
@@ -151,29 +176,51 @@ impl S3 {
         !self.bucket.is_empty()
     }
 
-    fn validate(&self) -> Result<(), LoadError> {
+    /// Returns the URL of a custom endpoint, with the bucket in its host name if `virtual_hosted_style` is set.
+    #[must_use]
+    pub fn endpoint_url(&self) -> Option<String> {
+        let (scheme, authority) = self.endpoint.trim_end_matches('/').split_once("://")?;
+        Some(match self.virtual_hosted_style {
+            true => format!("{scheme}://{}.{authority}", self.bucket),
+            false => format!("{scheme}://{authority}"),
+        })
+    }
+
+    fn validate_credentials(&self, section: &str) -> Result<(), LoadError> {
+        let is_static = self.credentials == S3Credentials::Static;
+        for (key, file, is_required) in [
+            ("access_key_id_file", &self.access_key_id_file, true),
+            ("secret_access_key_file", &self.secret_access_key_file, true),
+            ("session_token_file", &self.session_token_file, false),
+        ] {
+            let (key, is_set) = (format!("{section}.{key}"), !file.as_os_str().is_empty());
+            if is_static && is_required && !is_set {
+                return Err(LoadError::missing(&key));
+            }
+            if !is_static && is_set {
+                let valid = format!("empty, because {section}.credentials is not \"static\"");
+                return Err(LoadError::invalid(&key, &file.to_string_lossy(), &valid));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the settings. Errors name a key as `SECTION.KEY`.
+    ///
+    /// # Errors
+    /// The first key that is missing or invalid.
+    pub fn validate(&self, section: &str) -> Result<(), LoadError> {
         if *self == Self::default() {
             return Ok(());
         }
-        for (key, is_missing) in [
-            ("bucket", self.bucket.is_empty()),
-            (
-                "access_key_id_file",
-                self.access_key_id_file.as_os_str().is_empty(),
-            ),
-            (
-                "secret_access_key_file",
-                self.secret_access_key_file.as_os_str().is_empty(),
-            ),
-        ] {
-            if is_missing {
-                return Err(LoadError::missing(&format!("attachments.s3.{key}")));
-            }
+        if self.bucket.is_empty() {
+            return Err(LoadError::missing(&format!("{section}.bucket")));
         }
+        self.validate_credentials(section)?;
         let is_segment = |segment: &str| is_word(segment, "-_.") && !segment.starts_with('.');
         let check = |key: &str, value: &str, is_valid: bool, valid: &str| match is_valid {
             true => Ok(()),
-            false => Err(LoadError::invalid(&format!("attachments.s3.{key}"), value, valid)),
+            false => Err(LoadError::invalid(&format!("{section}.{key}"), value, valid)),
         };
         let Self {
             bucket,
@@ -205,6 +252,15 @@ impl S3 {
             &crate::shown_address(endpoint),
             endpoint.is_empty() || is_endpoint(endpoint),
             "https://HOST[:PORT] or http://HOST[:PORT], without credentials or a path",
+        )?;
+        let is_label = |label: &str| is_word(label, "-");
+        let is_host =
+            bucket.split('.').all(is_label) && self.endpoint_url().is_none_or(|url| is_endpoint(&url));
+        check(
+            "virtual_hosted_style",
+            "true",
+            !self.virtual_hosted_style || is_host,
+            "false, because the endpoint is an IP address or the bucket's name is not valid in a host name",
         )
     }
 }
@@ -228,10 +284,31 @@ mod tests {
             "endpoint = 'http://[::1]:8333/'",
             "endpoint = 'https://s3.example.com'",
             "prefix = 'a/b/'",
+            "session_token_file = '/token'",
+            "virtual_hosted_style = true",
+            "virtual_hosted_style = true\nendpoint = 'https://oss.example.com:8443/'",
         ] {
             assert_eq!(problem(&format!("{BUCKET}{valid}")), None);
         }
+        assert_eq!(
+            problem("s3 = { bucket = 'b', credentials = 'web_identity' }"),
+            None
+        );
+        let hosted = format!("{BUCKET}virtual_hosted_style = true\n");
         for (text, key) in [
+            (
+                format!("{BUCKET}credentials = 'instance'"),
+                "s3.access_key_id_file",
+            ),
+            (
+                format!("{hosted}endpoint = 'http://127.0.0.1:8333'"),
+                "s3.virtual_hosted_style",
+            ),
+            (
+                format!("{hosted}endpoint = 'http://[::1]'"),
+                "s3.virtual_hosted_style",
+            ),
+            (hosted.replace("'b'", "'a_b'"), "s3.virtual_hosted_style"),
             ("s3.bucket = 'b'".to_owned(), "s3.access_key_id_file"),
             ("s3.region = 'eu-west-1'".to_owned(), "s3.bucket"),
             ("file_bytes_max = 0".to_owned(), "file_bytes_max"),

@@ -8,6 +8,7 @@ mod s3;
 mod writer;
 
 pub use cipher::FileKey;
+pub use s3::client as s3_client;
 pub use writer::Writer;
 
 use object_store::aws::AmazonS3;
@@ -29,6 +30,9 @@ pub enum Error {
         /// What is wrong with it.
         reason: String,
     },
+    /// The configured source of S3 credentials lacks its environment variables.
+    #[error("the configured source of S3 credentials needs {0} in the environment")]
+    Environment(&'static str),
     /// The store failed or refused the request.
     #[error(transparent)]
     Store(#[from] object_store::Error),
