@@ -45,6 +45,20 @@ add_libraries() {             # add_libraries FILE ROOT
   done
 }
 
+# Records the Debian packages of the image's files, with their licences, where vulnerability scanners look for them.
+add_package_records() {       # add_package_records ROOT
+  local package
+  command -v dpkg-query >/dev/null || return 0
+  # With a merged /usr, a package may own a file under either of its names.
+  for package in ca-certificates $(find "$1" -name '*.so*' -printf '/%P\n/usr/%P\n' |
+    xargs dpkg-query --search 2>/dev/null | grep -v '^diversion ' | cut -d' ' -f1 | sed 's/:$//' | sort -u); do
+    dpkg-query --status "$package" | install -D -m 0644 /dev/stdin "$1/var/lib/dpkg/status.d/${package%:*}"
+    [ ! -e "/usr/share/doc/${package%:*}/copyright" ] ||
+      install -D -m 0644 "/usr/share/doc/${package%:*}/copyright" "$1/usr/share/doc/${package%:*}/copyright"
+  done
+  install -D -m 0644 /etc/os-release "$1/etc/os-release"
+}
+
 # Lookups of host names and users load their libraries by name at run time, so `ldd` does not show them.
 add_name_service() {          # add_name_service ROOT
   local library
