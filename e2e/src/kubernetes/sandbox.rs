@@ -108,7 +108,7 @@ impl Sandbox {
         kubectl(&all).await
     }
 
-    /// Runs the `tim` that was built together with this test, in this namespace.
+    /// Runs the `tim` in `TIM_TEST_CLI`, or the one that was built together with this test, in this namespace.
     ///
     /// # Errors
     /// It cannot be started.
@@ -116,7 +116,8 @@ impl Sandbox {
         let test = std::env::current_exe()?;
         let directory = test.ancestors().nth(2).context("find the build directory")?;
         let arguments = [arguments, &["--namespace", self.namespace.as_str()]].concat();
-        run(directory.join("tim"), &arguments, None).await
+        let program = std::env::var_os("TIM_TEST_CLI").map_or_else(|| directory.join("tim"), Into::into);
+        run(program, &arguments, None).await
     }
 
     /// Applies a file of the repository as a user does.

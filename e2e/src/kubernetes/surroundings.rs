@@ -77,18 +77,15 @@ impl Surroundings {
             "telemetry.otlpEndpoint={}",
             self.collector().await?.unwrap_or_default()
         );
-        let (image, node_image) = (operator_image_values(), format!("nodeImage={}", node_image()));
-        let mut arguments = vec!["upgrade", "--install", OPERATOR_RELEASE, "charts/tim-operator"];
-        arguments.extend([
-            "--namespace",
-            namespace,
-            "--set",
-            &image,
-            "--set",
-            &node_image,
-            "--set",
-            &endpoint,
-        ]);
+        let images = format!("{},nodeImage={}", operator_image_values(), node_image());
+        let packaged = std::env::var("TIM_TEST_CHART").ok();
+        let mut arguments = vec!["upgrade", "--install", OPERATOR_RELEASE];
+        match &packaged {
+            // A release's chart names its images itself.
+            Some(chart) => arguments.push(chart),
+            None => arguments.extend(["charts/tim-operator", "--set", &images]),
+        }
+        arguments.extend(["--namespace", namespace, "--set", &endpoint]);
         helm(&arguments).await?;
         let deployment = format!("deployment/{OPERATOR}");
         kubectl(&["--namespace", namespace, "rollout", "status", &deployment]).await?;
