@@ -142,13 +142,19 @@ tests_tier() {
     step "TypeScript SDK" npm test --silent --prefix node/sdk
 }
 
+# With --full, the scenarios run on a release's artifacts: those in TIM_TEST_ARTIFACTS, or newly built ones.
 kubernetes_tier() {
+    if [ -n "${TIM_TEST_FULL:-}" ] && [ -z "${TIM_TEST_ARTIFACTS:-}" ]; then
+        export TIM_TEST_ARTIFACTS=$logs/.artifacts
+        step "build the release" e2e/release/build "$TIM_TEST_ARTIFACTS" || return
+    fi
     TIM_TEST_BUILT=1 step "kubernetes" e2e/kubernetes/run
 }
 
 style_tier() {
     step "format" cargo fmt --all --check
     step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{testing/fuzz/run,edge/chat/generate-sdk,client/e2ee/wasm/generate}
+    step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
