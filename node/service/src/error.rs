@@ -84,6 +84,8 @@ pub enum Error {
     TooManyDevices { limit: Limit, wait_ms: u64 },
     #[error("the account has too many rooms ({} is {}); it must leave some, or join this one itself", .0.key, .0.value)]
     TooManyRooms(Limit),
+    #[error("the account has too many open friend requests ({} is {}); it must answer some, or send the request itself", .0.key, .0.value)]
+    TooManyFriendRequests(Limit),
     #[error("the push provider {0} is not configured; the op \"info\" lists those that are")]
     PushNotConfigured(&'static str),
     #[error("the push address is refused: {0}")]
@@ -143,7 +145,7 @@ impl Error {
             Self::Banned { .. } => &protocol::ACCOUNT_BLOCKED,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
             Self::RateLimited { .. } => &protocol::TOO_FAST,
-            Self::TooManyRooms(_) => &protocol::REFUSED_BY_A_RULE,
+            Self::TooManyRooms(_) | Self::TooManyFriendRequests(_) => &protocol::REFUSED_BY_A_RULE,
             Self::TooManyDevices { .. } => &protocol::TOO_MANY_DEVICES,
             Self::Database(cause) | Self::Unavailable(cause, _) => cause,
             _ => self.explanation()?.cause,

@@ -4,6 +4,7 @@ use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
 use crate::edit::merge_stored_edit;
+use crate::friend_requests::OpenRequests;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
@@ -26,6 +27,7 @@ pub struct Service {
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) signals: Signals,
+    pub(crate) open_requests: OpenRequests,
     pub(crate) relationship_rates: RelationshipRates,
 }
 
@@ -42,6 +44,7 @@ impl Service {
             audiences: Audiences::default(),
             events: PendingEvents::default(),
             signals: Signals::default(),
+            open_requests: OpenRequests::default(),
             relationship_rates: RelationshipRates::default(),
         }
     }

@@ -55,7 +55,9 @@ pub fn error_code(error: &Error) -> ErrorCode {
         Error::AccountExists => ErrorCode::HasExist,
         Error::WrongToken => ErrorCode::Token,
         Error::ManagedExternally | Error::RegistrationDisabled => ErrorCode::Interface,
-        Error::TooManyDevices { .. } | Error::TooManyRooms(_) => ErrorCode::OverEntry,
+        Error::TooManyDevices { .. } | Error::TooManyRooms(_) | Error::TooManyFriendRequests(_) => {
+            ErrorCode::OverEntry
+        }
         Error::Database(_) | Error::DamagedCredential | Error::NoLocalAccounts => ErrorCode::Database,
         Error::RateLimited { .. } | Error::Unavailable(..) => ErrorCode::Overload,
     }

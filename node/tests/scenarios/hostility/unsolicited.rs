@@ -5,7 +5,9 @@
 use crate::support::TestCluster;
 use crate::support::people::{OPEN, People};
 use std::time::Duration;
-use tim_wire::structs::business::{ADD_ROOM, BLOCK_ROOM, BLOCK_ROOM_MEMBER, LEAVE_ROOM, PULL_ROOM};
+use tim_wire::structs::business::{
+    ADD_ROOM, ADD_ROSTER, BLOCK_ROOM, BLOCK_ROOM_MEMBER, FRIEND, LEAVE_ROOM, PULL_ROOM, REMOVE_ROSTER,
+};
 use tim_wire::{Command, TimPresence};
 
 /// Alice and Bob are friends, and Eve is a stranger to both.
@@ -83,6 +85,29 @@ async fn rooms_are_limited_per_account_and_from_non_friends() {
     people
         .done("eve", BLOCK_ROOM_MEMBER, &of_eve[0], Some("bob"))
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_friend_requests_are_limited_per_addressee() {
+    let mut people = people("friend_requests_max = 1").await;
+    let (alice, eve) = (people.id("alice"), people.id("eve"));
+    people.ask("alice", ADD_ROSTER, &eve, None).await;
+    people.at("eve").notice(ADD_ROSTER).await;
+    // First from the node's cache, then from a new count.
+    for _ in 0..2 {
+        let request = ("bob", ADD_ROSTER, &*eve, None);
+        exceeds(&mut people, request, (4111, "friend_requests_max")).await;
+        people.cluster.advance(Duration::from_secs(61)).await;
+    }
+    people.done("eve", REMOVE_ROSTER, &alice, None).await;
+    people.ask("bob", ADD_ROSTER, &eve, None).await;
+    people.at("eve").notice(ADD_ROSTER).await;
+
+    // Eve is at the limit again, and her own request can still be accepted.
+    people.ask("eve", ADD_ROSTER, &alice, None).await;
+    people.at("alice").notice(ADD_ROSTER).await;
+    people.ask("alice", ADD_ROSTER, &eve, None).await;
+    people.at("eve").notice(FRIEND).await;
 }
 
 #[tokio::test(start_paused = true)]

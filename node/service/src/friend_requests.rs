@@ -1,0 +1,71 @@
+//! The limit on an account's open friend requests.
+
+use crate::error::{Error, Limit};
+use crate::service::Service;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::conversation::{Relation, Side};
+use tim_core::id::AccountId;
+use tim_core::placement;
+use tim_node_runtime::expiring::ExpiringCache;
+
+/// The most accounts whose open requests are cached.
+const ACCOUNTS_MAX: u64 = 1_024;
+/// Counting reads all of an account's contacts, so a node repeats it at most this often.
+const COUNT_LIFETIME: Duration = Duration::from_mins(1);
+
+/// By addressee: hashes of the senders of its open requests, and of those that this node has admitted since it counted them.
+#[derive(Debug)]
+pub(crate) struct OpenRequests {
+    hasher: RandomState,
+    senders: ExpiringCache<AccountId, Arc<Mutex<HashSet<u64>>>>,
+}
+
+impl Default for OpenRequests {
+    fn default() -> Self {
+        Self {
+            hasher: RandomState::new(),
+            senders: ExpiringCache::new(ACCOUNTS_MAX, COUNT_LIFETIME),
+        }
+    }
+}
+
+impl Service {
+    /// Checks that `addressee` has room for a friend request of `sender`. A blocked sender gets the same result as any other.
+    pub(crate) async fn limit_friend_requests(
+        &self,
+        sender: &AccountId,
+        addressee: &AccountId,
+    ) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        let conversation = placement::direct_conversation(sender, addressee);
+        let relations = databases.conversation_state(&conversation).await?.relations;
+        let is_acceptance = relations.get(Side::of(addressee, sender)) == Relation::Added;
+        if is_acceptance || sender == addressee {
+            return Ok(());
+        }
+        let OpenRequests { hasher, senders } = &self.open_requests;
+        let open = if let Some(open) = senders.get(addressee) {
+            open
+        } else {
+            let contacts = databases.acquaintances(addressee).await?;
+            let waiting = contacts.iter().filter(|contact| contact.awaits_answer());
+            let counted = waiting.map(|contact| hasher.hash_one(&contact.account)).collect();
+            senders.get_with(addressee.clone(), || Arc::new(Mutex::new(counted)))
+        };
+        let (key, value) = (
+            "limits.friend_requests_max",
+            self.runtime.config.limits.friend_requests_max,
+        );
+        let (mut open, sender) = (open.lock(), hasher.hash_one(sender));
+        if open.len() < value as usize || open.contains(&sender) {
+            open.insert(sender);
+            return Ok(());
+        }
+        self.runtime.metrics.limit_reached(key);
+        Err(Error::TooManyFriendRequests(Limit { key, value }))
+    }
+}
