@@ -4,25 +4,30 @@ mod attachments;
 mod data_center;
 mod databases;
 mod federation;
+mod metadata;
 mod network;
 mod pod;
 mod presence;
+mod route;
 mod status;
 mod storage;
 mod storage_key;
 
-pub use attachments::{Attachments, S3, S3Credentials};
+pub use attachments::{Attachments, CredentialSource, S3, S3Credentials};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
 };
 pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus};
+pub use metadata::{CommonMetadata, PullSecret, StorageKeySecret};
 pub use network::{
-    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, LabelMatch, Listener,
-    ListenerName, NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
+    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, IpFamilyPolicy,
+    LabelMatch, Listener, ListenerName, NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls,
+    TlsMode, TrafficPolicy,
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
 pub use presence::{Presence, Redis, UrlSecret};
+pub use route::{GatewayReference, HttpRoute, Ingress};
 pub use status::{
     Certificates, ClusterPhase, DrainStatus, LayoutPlan, NodeState, NodeStatus, PartitionRange, Partitions,
     TimClusterStatus,
@@ -109,6 +114,15 @@ pub struct TimClusterSpec {
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
+    /// Secrets with credentials for the registries of the pods' images. A change triggers a rolling restart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub image_pull_secrets: Vec<PullSecret>,
+
+    /// Labels and annotations for every generated object, including pods and volume claims. A change restarts no node.
+    #[serde(default, skip_serializing_if = "CommonMetadata::is_empty")]
+    pub common_metadata: CommonMetadata,
+
     /// Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this field.
     #[serde(default = "one")]
     #[schemars(range(max = 1000))]
@@ -137,6 +151,19 @@ pub struct TimClusterSpec {
         validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef requires tls: true")
     )]
     pub listeners: Vec<Listener>,
+
+    /// Creates an Ingress for the client Service. Ignored by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress: Option<Ingress>,
+
+    /// Creates a Gateway API HTTPRoute for the client Service. Ignored by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http_route: Option<HttpRoute>,
+
+    /// Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset, the
+    /// operator generates the Secret NAME-storage. A change triggers a rolling restart and must not change the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_key_secret_ref: Option<StorageKeySecret>,
 
     /// Node certificate management.
     #[serde(default)]

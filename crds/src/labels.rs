@@ -25,6 +25,8 @@ pub const LABEL_LAYOUT_STEP: &str = "timcluster.io/layout-step";
 pub const ANNOTATION_DESIRED: &str = "timcluster.io/desired-hash";
 /// On the StatefulSet: the default image the cluster was created with, used while `spec.image` is absent.
 pub const ANNOTATION_DEFAULT_IMAGE: &str = "timcluster.io/default-image";
+/// On generated objects: the keys taken from `spec.commonMetadata`, so that they can be removed again.
+pub const ANNOTATION_COMMON_KEYS: &str = "timcluster.io/common-metadata";
 /// On pods: the zone of the pod's Kubernetes node, or `-` if it has none.
 pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 /// Of the user: `"true"` stops all writes of the operator but the status.

@@ -15,6 +15,61 @@ pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
+/// The form of a label or annotation key, for a CEL `matches`.
+const KEY: &str = "^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
+
+/// Labels that Kubernetes accepts and that the operator does not set itself.
+pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": {
+            "type": "string",
+            "maxLength": 63,
+            "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$",
+        },
+        "x-kubernetes-validations": [
+            {
+                "rule": format!("self.all(k, k.matches('{KEY}'))"),
+                "message": "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix",
+            },
+            {
+                "rule": "self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))",
+                "message": "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by",
+            },
+        ],
+    })
+}
+
+/// Annotations that Kubernetes accepts and that the operator does not set itself.
+pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": {"type": "string", "maxLength": 4096},
+        "x-kubernetes-validations": [{
+            "rule": format!("self.all(k, k.matches('{KEY}') && !k.startsWith('timcluster.io/'))"),
+            "message": "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io",
+        }],
+    })
+}
+
+/// Quantities by the name of a compute resource.
+pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 8,
+        "additionalProperties": {
+            "x-kubernetes-int-or-string": true,
+            "pattern": "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$",
+        },
+        "x-kubernetes-validations": [{
+            "rule": "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))",
+            "message": "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME",
+        }],
+    })
+}
+
 /// The resource definition as it is published.
 pub(crate) fn published(
     definition: &CustomResourceDefinition,

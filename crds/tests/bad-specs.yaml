@@ -42,10 +42,49 @@
   message: "TIM-C104 storage.size cannot shrink (from 1Gi to 1G): volumes only grow. try: size: 1Gi"
   old: {}
   spec: {storage: {size: 1G}}
-- name: storage class changed
-  message: "TIM-C104 storage.storageClassName cannot be changed, added or removed: existing volumes keep their class"
-  old: {storage: {storageClassName: fast}}
-  spec: {storage: {storageClassName: slow}}
+- name: memory in a unit that Kubernetes does not know
+  local: (is "1GB")
+  server: spec.pod.resources.limits.memory in body should match
+  spec: {pod: {resources: {limits: {memory: 1GB}}}}
+- name: misspelt resource
+  message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME"
+  spec: {pod: {resources: {limits: {mem: 1Gi}}}}
+- name: memory request above its limit
+  message: "TIM-C102 pod.resources: requests.memory must not exceed limits.memory"
+  spec: {pod: {resources: {requests: {memory: 1Gi, cpu: 500m}, limits: {memory: 1G, cpu: 1}}}}
+- name: integer request above its limit
+  message: "TIM-C102 pod.resources: requests.cpu must not exceed limits.cpu"
+  spec: {pod: {resources: {requests: {cpu: 2}, limits: {cpu: 1500m}}}}
+- name: S3 endpoint without a scheme
+  local: (is "minio:9000")
+  server: spec.attachments.s3.endpoint in body should match
+  spec: {attachments: {s3: {bucket: b, endpoint: "minio:9000", credentialsSecretRef: {name: s}}}}
+- name: bucket given as a URL
+  local: (is "s3://b")
+  server: spec.attachments.s3.bucket in body should match
+  spec: {attachments: {s3: {bucket: "s3://b", credentialsSecretRef: {name: s}}}}
+- name: static S3 credentials without their Secret
+  message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others"
+  spec: {attachments: {s3: {bucket: b}}}
+- name: a label that the operator sets
+  message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by"
+  spec: {commonMetadata: {labels: {app.kubernetes.io/instance: other}}}
+- name: a label key with a space
+  message: "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix"
+  spec: {commonMetadata: {labels: {cost centre: chat}}}
+- name: an annotation of the operator
+  message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io"
+  spec: {commonMetadata: {annotations: {timcluster.io/zone: a}}}
+- name: a node port on a ClusterIP Service
+  message: "TIM-C102 service: externalTrafficPolicy and nodePort require type NodePort or LoadBalancer"
+  spec: {listeners: [{name: client, port: 5080, service: {nodePort: 30080}}]}
+- name: source ranges without a load balancer
+  message: "TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer"
+  spec: {listeners: [{name: client, port: 5080, service: {type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}}]}
+- name: Ingress host given as a URL
+  local: (is "https://chat.example.org")
+  server: spec.ingress.host in body should match
+  spec: {ingress: {host: "https://chat.example.org"}}
 - name: no range from 0
   message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database"
   spec:

@@ -47,6 +47,7 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
         Action::RemoveObject(id) => objects::remove(context, cluster, id).await,
         Action::AdoptSecret(name) => metadata::adopt_secret(context, cluster, name).await,
         Action::ProtectFromPruning(id) => metadata::protect(context, seen, id).await,
+        Action::SetCommonMetadata(id) => metadata::set_common(context, seen, id).await,
         Action::SetZone { node } => metadata::set_zone(context, seen, node).await,
         Action::ApplyWorkload {
             replicas,

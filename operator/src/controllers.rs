@@ -13,7 +13,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, PartialObjectMeta};
 use kube::runtime::controller::{Action, Config, Error};
@@ -97,6 +97,7 @@ fn clusters(
     controller = watch_labelled::<ServiceAccount>(controller, scope, &context);
     controller = watch_labelled::<PodDisruptionBudget>(controller, scope, &context);
     controller = watch_labelled::<NetworkPolicy>(controller, scope, &context);
+    controller = watch_labelled::<Ingress>(controller, scope, &context);
     controller = watch_neighbours(controller, scope, &context);
     let known = controller.store();
     let (on_secret, on_repartition, on_error) =
@@ -212,6 +213,7 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .data_center
             .as_ref()
             .is_some_and(|data_center| data_center.secret_ref.name == name)
+        || tim_plan::provided_key::location(cluster).name == name
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::federation_settings_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)

@@ -74,6 +74,9 @@ impl Failure {
                     let cause = match action {
                         _ if is_denied_by_rbac(answer) => &kubernetes::FORBIDDEN,
                         Some(Action::GrowVolume { .. }) => &kubernetes::VOLUME_NOT_EXPANDED,
+                        Some(Action::ApplyObject(id)) if id.kind == "HTTPRoute" && answer.code == 404 => {
+                            &kubernetes::GATEWAY_API_MISSING
+                        }
                         _ => &kubernetes::REFUSED,
                     };
                     // The message begins by naming the object again, and a condition has only 200 characters.

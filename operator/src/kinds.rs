@@ -1,10 +1,10 @@
 //! The kinds of objects the operator makes, for access by kind and name.
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Service, ServiceAccount};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Client;
-use kube::api::{Api, ApiResource, DynamicObject};
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind};
 
 /// Where objects of a kind live in the API; none for a kind that the operator does not make.
 pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
@@ -16,6 +16,12 @@ pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
         "NetworkPolicy" => Some(ApiResource::erase::<NetworkPolicy>(&())),
         "PersistentVolumeClaim" => Some(ApiResource::erase::<PersistentVolumeClaim>(&())),
         "Secret" => Some(ApiResource::erase::<Secret>(&())),
+        "Pod" => Some(ApiResource::erase::<Pod>(&())),
+        "Ingress" => Some(ApiResource::erase::<Ingress>(&())),
+        "HTTPRoute" => {
+            let route = GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", kind);
+            Some(ApiResource::from_gvk_with_plural(&route, "httproutes"))
+        }
         _ => None,
     }
 }

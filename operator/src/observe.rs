@@ -60,9 +60,11 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         .unwrap_or(&context.default_image)
         .to_owned();
     let mut desired = objects::desired(cluster, &default_image, &snapshot.config_secrets);
-    if let Some(size) = set.and_then(present::volume_size) {
-        desired.keep_volume_size(size);
-    }
+    let claim = set
+        .and_then(present::claim_template)
+        .map(serde_json::to_value)
+        .transpose()?;
+    let claim_differs = claim.is_some_and(|claim| desired.keep_claim_template(&claim));
     let (nodes, addresses) = nodes(context, &cluster.name_any(), &snapshot).await;
     let volumes = snapshot.claims.iter();
     let repartitions = snapshot.repartitions.iter();
@@ -86,7 +88,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         desired: desired.hashes(),
         desired_workload: desired.workload_hash(),
         present: present::objects(context, cluster, &snapshot.objects, &desired)?,
-        workload: set.map(|set| present::workload(context, cluster, set, &desired)),
+        workload: set.map(|set| present::workload(context, cluster, set, &desired, claim_differs)),
         volumes: volumes
             .filter_map(|(node, claim)| Some((node.clone(), volume(claim)?)))
             .collect(),
@@ -137,6 +139,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
         unprotected: unprotected_claims
             .chain(snapshot.secrets.unprotected_keys(cluster))
             .collect(),
+        outdated_metadata: snapshot.metadata_patches(cluster).into_keys().collect(),
         without_zone: pods()
             .filter(|(_, pod)| pods::waits_for_zone(pod))
             .map(|(name, _)| name.clone())

@@ -12,6 +12,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, ObjectMeta, Patch, PatchParams, PostParams};
 use std::collections::{BTreeMap, BTreeSet};
 use tim_catalogue::{Report, kubernetes};
+use tim_crds::cluster::StorageKeySecret;
 use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
 use tim_plan::action::ObjectId;
@@ -23,7 +24,7 @@ use tim_plan::trust::{
     append_storage_keys, certificate_file, count_storage_keys, inspect, key_file, new_administrator_token,
     new_federation_key, new_key_ring, new_storage_key,
 };
-use tim_plan::{data_centers, federation, names};
+use tim_plan::{common_metadata, data_centers, federation, names, provided_key};
 use zeroize::Zeroizing;
 
 /// The Secrets of one cluster, as they were last read.
@@ -35,6 +36,7 @@ pub(crate) struct ClusterSecrets {
     found: BTreeMap<SecretKind, Secret>,
     foreign: BTreeSet<SecretKind>,
     data_center_problem: Option<Report>,
+    provided_key_problem: Option<Report>,
     storage_keys: Option<KeyRing>,
     federation_id: Option<String>,
 }
@@ -59,30 +61,35 @@ impl ClusterSecrets {
             else {
                 continue;
             };
-            // The operator does not need to write these, so another controller may provide them, for example from a vault.
-            let read_only = !matches!(kind, SecretKind::Authority | SecretKind::NodeTls);
             if kind == SecretKind::Storage {
                 storage_key = take_key(&mut secret, STORAGE_KEY_FILE);
             } else if kind == SecretKind::Federation {
                 let key = take_key(&mut secret, FEDERATION_KEY_FILE);
                 federation_id = key.and_then(|key| federation::cluster_id(&key));
             }
-            if read_only {
+            if kind.is_read_only() {
                 // Only the nodes need the content. Keep it out of the cache.
                 secret.data = None;
                 secret
                     .annotations_mut()
                     .remove("kubectl.kubernetes.io/last-applied-configuration");
             }
-            let usable = match Ownership::of(&secret.metadata, cluster) {
-                Ownership::Owned | Ownership::Orphaned | Ownership::Unmanaged => true,
-                Ownership::Foreign => read_only,
-                Ownership::Superseded => kind == SecretKind::Administrator,
-            };
-            if usable {
+            if Ownership::of(&secret.metadata, cluster).allows_use_as(kind) {
                 found.insert(kind, secret);
             } else {
                 foreign.insert(kind);
+            }
+        }
+        let mut provided_key_problem = None;
+        if let Some(reference) = &cluster.spec.storage_key_secret_ref {
+            // Without an entry in `found`, no action can write, own or delete a storage key.
+            let generated = found.remove(&SecretKind::Storage);
+            foreign.remove(&SecretKind::Storage);
+            let is_used = generated.is_some_and(|secret| Ownership::of(&secret.metadata, cluster).is_ours());
+            let used = storage_key.take().filter(|_| is_used);
+            match read_provided_key(&api, reference, used.as_ref().map(|key| key.as_slice())).await? {
+                Ok(key) => storage_key = Some(key),
+                Err(report) => provided_key_problem = Some(report),
             }
         }
         let shared = shared_secret(&api, cluster).await?;
@@ -101,6 +108,7 @@ impl ClusterSecrets {
             cluster_id: cluster.cluster_id(),
             found,
             foreign,
+            provided_key_problem,
             federation_id,
         })
     }
@@ -132,6 +140,7 @@ impl ClusterSecrets {
             certificates,
             operator_certificate: vouched(&Holder::Operator, operator),
             data_center_problem: self.data_center_problem.clone(),
+            provided_key_problem: self.provided_key_problem.clone(),
             storage_keys: self.storage_keys,
             federation_id: self.federation_id.clone(),
         }
@@ -149,6 +158,13 @@ impl ClusterSecrets {
                 && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
         });
         orphans.map(|(_, secret)| secret.name_any()).collect()
+    }
+
+    /// Returns the metadata of the Secrets that the operator created.
+    pub(crate) fn generated(&self, cluster: &TimCluster) -> Vec<&ObjectMeta> {
+        let all = self.found.values().map(|secret| &secret.metadata);
+        all.filter(|metadata| Ownership::of(metadata, cluster).is_ours())
+            .collect()
     }
 
     /// Returns the metadata of the retained keys.
@@ -387,7 +403,7 @@ impl ClusterSecrets {
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect()
         });
-        Secret {
+        let mut secret = Secret {
             metadata: ObjectMeta {
                 name: Some(names::secret(&self.cluster, kind)),
                 namespace: Some(self.namespace.clone()),
@@ -403,8 +419,24 @@ impl ClusterSecrets {
             data: Some(data),
             type_: Some(String::from("Opaque")),
             ..Secret::default()
-        }
+        };
+        common_metadata::add_typed(&cluster.spec.common_metadata, &mut secret.metadata);
+        secret
     }
+}
+
+/// Reads the key of `spec.storageKeySecretRef`. `used` is the key that the operator generated earlier, if it still exists.
+async fn read_provided_key(
+    api: &Api<Secret>,
+    reference: &StorageKeySecret,
+    used: Option<&[u8]>,
+) -> Result<Result<Zeroizing<Vec<u8>>, Report>, Failure> {
+    let secret = api.get_opt(&reference.name).await;
+    let secret = secret.map_err(Failure::api(format!("read Secret {}", reference.name)))?;
+    Ok(provided_key::read(reference, secret.as_ref()).and_then(|key| {
+        provided_key::check_continues(reference, key, used.unwrap_or_default())?;
+        Ok(Zeroizing::new(key.to_vec()))
+    }))
 }
 
 /// Reads the Secret of `spec.dataCenter.secretRef`.

@@ -35,8 +35,12 @@ clusters:
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [networking.k8s.io]
-  resources: [networkpolicies]
+  resources: [networkpolicies, ingresses]
   verbs: [get, list, watch, create, patch, delete]
+# Not watched, because the Gateway API may not be installed.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes]
+  verbs: [get, create, patch, delete]
 # Removes the ConfigMap of earlier releases once no pod mounts it.
 - apiGroups: [""]
   resources: [configmaps]

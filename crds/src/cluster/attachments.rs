@@ -1,5 +1,6 @@
 //! The storage for attachments.
 
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,16 +21,24 @@ impl Attachments {
 }
 
 /// An S3 bucket.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')").message(
+        "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others"
+    )
+)]
 pub struct S3 {
     /// Name of an existing bucket.
-    #[schemars(length(min = 1, max = 255))]
+    #[schemars(length(min = 1, max = 255), regex(pattern = r"^[^/]*$"))]
     pub bucket: String,
     /// `https://` or `http://` URL of an S3-compatible server. Omit it for AWS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 300))]
+    #[schemars(length(max = 300), regex(pattern = r"^(https?://.+)?$"))]
     pub endpoint: Option<String>,
+    /// Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub virtual_hosted_style: bool,
     /// Region of the bucket. If omitted, `us-east-1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
@@ -38,8 +47,25 @@ pub struct S3 {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// Secret that contains the access keys. Nodes reload its content without a restart.
-    pub credentials_secret_ref: S3Credentials,
+    /// Source of the credentials. If omitted, Static. For a cloud role, see `pod.serviceAccountAnnotations`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<CredentialSource>,
+    /// Secret that contains the access keys, for Static credentials. Nodes reload its content without a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials_secret_ref: Option<S3Credentials>,
+}
+
+/// Source of the credentials for a bucket.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CredentialSource {
+    /// The keys in `credentialsSecretRef`.
+    Static,
+    /// IAM roles for service accounts (IRSA).
+    WebIdentity,
+    /// EKS Pod Identity.
+    Container,
+    /// The role of the EC2 instance.
+    Instance,
 }
 
 /// A Secret with an access key ID and a secret access key.

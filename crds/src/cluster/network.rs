@@ -107,8 +107,16 @@ impl ListenerName {
 }
 
 /// Service that exposes the listener.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("self.type != 'ClusterIP' || !has(self.externalTrafficPolicy) && !has(self.nodePort)").message(
+        "TIM-C102 service: externalTrafficPolicy and nodePort require type NodePort or LoadBalancer"
+    ),
+    validation = Rule::new("self.type == 'LoadBalancer' || !has(self.loadBalancerClass) && !has(self.loadBalancerSourceRanges)").message(
+        "TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer"
+    )
+)]
 pub struct Service {
     /// Type of the Service.
     #[serde(default, rename = "type")]
@@ -117,6 +125,51 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub annotations: BTreeMap<String, String>,
+    /// Service labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "crate::schema::labels")]
+    pub labels: BTreeMap<String, String>,
+    /// Local preserves the clients' source addresses. Defaults to Cluster, and to Local for federation listeners.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_traffic_policy: Option<TrafficPolicy>,
+    /// Port on every Kubernetes node. If unset, Kubernetes allocates one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub node_port: Option<u16>,
+    /// Load balancer implementation. Kubernetes does not allow changing it while the type is LoadBalancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+    /// CIDR ranges from which the load balancer accepts connections. If empty, all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 64),
+        inner(length(max = 64), regex(pattern = r"^[0-9a-fA-F.:]+/[0-9]{1,3}$"))
+    )]
+    pub load_balancer_source_ranges: Vec<String>,
+    /// Whether the Service has addresses of both IP families. If unset, SingleStack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip_family_policy: Option<IpFamilyPolicy>,
+}
+
+/// Routing of external traffic.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrafficPolicy {
+    /// To pods on any Kubernetes node, with the source address rewritten.
+    Cluster,
+    /// Only to pods on the Kubernetes node that received the traffic.
+    Local,
+}
+
+/// IP families of a Service.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IpFamilyPolicy {
+    /// The Kubernetes cluster's default family.
+    SingleStack,
+    /// Both families, if available.
+    PreferDualStack,
+    /// Both families.
+    RequireDualStack,
 }
 
 /// Type of a Service.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,10 @@ pub struct Pod {
     /// Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub platform_assigns_ids: bool,
+    /// Annotations of the nodes' ServiceAccount, for example a cloud role for workload identity.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "crate::schema::annotations")]
+    pub service_account_annotations: BTreeMap<String, String>,
     /// Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
     /// volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
     /// The node container is named `node`.
@@ -39,22 +44,44 @@ impl Default for Pod {
             termination_grace_period_seconds: default_grace_seconds(),
             resources: Resources::default(),
             platform_assigns_ids: false,
+            service_account_annotations: BTreeMap::new(),
             overlay: serde_json::Map::new(),
         }
     }
 }
 
+/// Returns the rule that the request for `resource` does not exceed its limit.
+fn within_limit(resource: &str) -> kube::core::Rule {
+    // `quantity` takes only a string, and an API server rates `quantity(string(value))` as too costly.
+    let amount = |list: &str| {
+        let value = format!("self.{list}['{resource}']");
+        format!("(string({value}) == {value} ? quantity({value}) : quantity('0').add({value}))")
+    };
+    let rule = format!(
+        "!has(self.requests) || !has(self.limits) || !('{resource}' in self.requests) || !('{resource}' in self.limits) || {}.compareTo({}) <= 0",
+        amount("requests"),
+        amount("limits")
+    );
+    let message = format!("TIM-C102 pod.resources: requests.{resource} must not exceed limits.{resource}");
+    kube::core::Rule::new(rule).message(message.as_str())
+}
+
 /// Resources of a container, as in a pod.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = within_limit("cpu"),
+    validation = within_limit("memory"),
+    validation = within_limit("ephemeral-storage")
+)]
 pub struct Resources {
     /// Resource requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 8))]
+    #[schemars(schema_with = "crate::schema::quantities")]
     pub requests: BTreeMap<String, IntOrString>,
     /// Resource limits.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 8))]
+    #[schemars(schema_with = "crate::schema::quantities")]
     pub limits: BTreeMap<String, IntOrString>,
 }
 

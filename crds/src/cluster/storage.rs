@@ -1,17 +1,11 @@
 //! The volume of each node.
 
-use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The volume of each node.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(
-    validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)").message(
-        "TIM-C104 storage.storageClassName cannot be changed, added or removed: existing volumes keep their class"
-    )
-)]
 pub struct Storage {
     /// Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
     /// `status.storageSize` after a failed expansion.
@@ -21,7 +15,7 @@ pub struct Storage {
         regex(pattern = r"^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$")
     )]
     pub size: String,
-    /// StorageClass of the volume. Immutable. If unset, the default class is used.
+    /// StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,

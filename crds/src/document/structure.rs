@@ -100,8 +100,10 @@ impl Walk<'_> {
             return; // pruned, like an absent field
         }
         if schema["x-kubernetes-int-or-string"] == true {
-            if !matches!(&node.value, Content::Text(_)) && !is_integer(node) {
-                self.wrong_type(path, "an integer or a string", node);
+            match &node.value {
+                Content::Text(text) => self.text(schema, text, path),
+                _ if is_integer(node) => {}
+                _ => self.wrong_type(path, "an integer or a string", node),
             }
             return;
         }

@@ -14,12 +14,13 @@ pub(crate) fn write_credentials(
     directory: &ClusterDirectory,
     cluster: &TimCluster,
 ) -> Result<(), ObjectError> {
-    let Some(s3) = &cluster.spec.attachments.s3 else {
+    let s3 = cluster.spec.attachments.s3.as_ref();
+    let Some(reference) = s3.and_then(|s3| s3.credentials_secret_ref.as_ref()) else {
         return Ok(());
     };
-    let secret = store.get::<Secret>(&s3.credentials_secret_ref.name)?;
+    let secret = store.get::<Secret>(&reference.name)?;
     let data = secret.and_then(|secret| secret.data).unwrap_or_default();
-    for (key, name) in credential_files(&s3.credentials_secret_ref) {
+    for (key, name) in credential_files(reference) {
         let file = directory.keys().join(name);
         match data.get(key) {
             Some(value) => drop(write_if_changed(&file, &value.0, Readers::Owner)?),

@@ -25,6 +25,7 @@ pub mod poller;
 pub mod port;
 mod presence;
 pub mod process;
+mod provided_key;
 pub mod reservations;
 pub mod runner;
 pub mod supervisor;

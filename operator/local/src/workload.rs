@@ -82,6 +82,7 @@ impl WorkloadRecord {
             drifted: false,
             default_image: None,
             volume_size: None,
+            claim_template_differs: false,
             deleting: false,
         }
     }

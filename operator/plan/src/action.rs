@@ -33,6 +33,8 @@ pub enum Action {
     AdoptSecret(String),
     /// Annotate a retained key or a volume claim so that GitOps tools do not prune it.
     ProtectFromPruning(ObjectId),
+    /// Bring `spec.commonMetadata` up to date on a pod, a volume claim or a generated key.
+    SetCommonMetadata(ObjectId),
     /// Tell a scheduled pod the zone of its Kubernetes node.
     SetZone {
         /// Name of the node.
@@ -154,6 +156,11 @@ impl SecretKind {
     ];
     /// The keys that cannot be regenerated. They have no owner, so that they outlive the TimCluster like its data.
     pub const RETAINED: [Self; 2] = [Self::Storage, Self::Federation];
+
+    /// Returns whether the operator does not need to write it, so that a user or a secret manager may provide it.
+    pub fn is_read_only(self) -> bool {
+        !matches!(self, Self::Authority | Self::NodeTls)
+    }
 }
 
 /// Names an object of the substrate.

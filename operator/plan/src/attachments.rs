@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tim_crds::cluster::{S3, S3Credentials};
+use tim_crds::cluster::{CredentialSource, S3, S3Credentials};
 use toml::{Table, Value};
 
 const ACCESS_KEY_ID_FILE: &str = "access-key-id";
@@ -18,15 +18,27 @@ pub fn credential_files(secret: &S3Credentials) -> [(&str, &'static str); 2] {
 
 /// Returns `[attachments.s3]`. `credentials` is the directory of [`credential_files`].
 pub(crate) fn s3_section(s3: &S3, credentials: &Path) -> Table {
-    let file = |name| Some(credentials.join(name).display().to_string());
+    let has_keys = s3.credentials_secret_ref.is_some();
+    let file = |name| has_keys.then(|| credentials.join(name).display().to_string());
+    // Nodes of earlier releases refuse `credentials` and `virtual_hosted_style`, so their defaults are left out.
+    let source = match s3.credentials {
+        None | Some(CredentialSource::Static) => None,
+        Some(CredentialSource::WebIdentity) => Some("web_identity"),
+        Some(CredentialSource::Container) => Some("container"),
+        Some(CredentialSource::Instance) => Some("instance"),
+    };
     let keys = [
         ("bucket", Some(s3.bucket.clone())),
         ("endpoint", s3.endpoint.clone()),
         ("region", s3.region.clone()),
         ("prefix", s3.prefix.clone()),
+        ("credentials", source.map(str::to_owned)),
         ("access_key_id_file", file(ACCESS_KEY_ID_FILE)),
         ("secret_access_key_file", file(SECRET_ACCESS_KEY_FILE)),
     ];
     let entry = |(key, value): (&str, Option<String>)| Some((key.to_owned(), Value::from(value?)));
-    keys.into_iter().filter_map(entry).collect()
+    let style = s3
+        .virtual_hosted_style
+        .then(|| ("virtual_hosted_style".to_owned(), Value::from(true)));
+    keys.into_iter().filter_map(entry).chain(style).collect()
 }

@@ -141,7 +141,9 @@ fn secrets(observed: &Observed, actions: &mut Vec<Action>) {
         let allowed = match kind {
             // A data centre copies its storage key from the shared Secret.
             SecretKind::Storage => {
-                !problems::has_been_made(observed) && observed.secrets.data_center_problem.is_none()
+                observed.cluster.spec.storage_key_secret_ref.is_none()
+                    && !problems::has_been_made(observed)
+                    && observed.secrets.data_center_problem.is_none()
             }
             SecretKind::Federation => federation::may_create_key(observed),
             _ => true,
@@ -194,4 +196,6 @@ fn metadata(observed: &Observed, actions: &mut Vec<Action>) {
             .cloned()
             .map(Action::ProtectFromPruning),
     );
+    let outdated = kubernetes.outdated_metadata.iter().cloned();
+    actions.extend(outdated.map(Action::SetCommonMetadata));
 }

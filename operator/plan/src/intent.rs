@@ -151,6 +151,12 @@ fn restarting_settings(
     if !spec.attachments.is_empty() {
         settings["attachments"] = json!(spec.attachments);
     }
+    if !spec.image_pull_secrets.is_empty() {
+        settings["imagePullSecrets"] = json!(spec.image_pull_secrets);
+    }
+    if let Some(reference) = &spec.storage_key_secret_ref {
+        settings["storageKeySecretRef"] = json!(reference);
+    }
     if let Some(data_center) = &spec.data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }

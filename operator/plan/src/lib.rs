@@ -14,6 +14,7 @@
 pub mod action;
 pub mod attachments;
 pub mod cluster;
+pub mod common_metadata;
 pub mod condition;
 pub mod control_api;
 pub mod data_centers;
@@ -26,6 +27,7 @@ pub mod node_config;
 pub mod objects;
 pub mod observed;
 pub mod ownership;
+pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
 pub mod steps;

@@ -32,6 +32,11 @@ pub fn client_service(cluster: &str) -> String {
     cluster.to_owned()
 }
 
+/// The Ingress and the HTTPRoute for clients.
+pub fn route(cluster: &str) -> String {
+    cluster.to_owned()
+}
+
 /// The Service for administrators.
 pub fn admin_service(cluster: &str) -> String {
     format!("{cluster}-admin")

@@ -15,6 +15,7 @@ mod pod;
 mod policy;
 mod presence;
 mod requests;
+mod routes;
 mod services;
 mod stateful_set;
 #[cfg(test)]
@@ -28,6 +29,7 @@ use tim_crds::{TimCluster, labels};
 
 use crate::{
     action::ObjectId,
+    common_metadata,
     databases::Usage,
     federation::{Resolved, resolve},
     intent::{Intent, config_hashes, hash},
@@ -125,6 +127,8 @@ pub fn desired(
     made.extend(services::border(&source));
     made.extend(services::directory(&source));
     made.extend(policy::network_policy(&source));
+    made.extend(routes::ingress(&source));
+    made.extend(routes::http_route(&source));
     let workload = stateful_set::stateful_set(&source).unwrap_or_else(|report| {
         problem.get_or_insert(report);
         Value::Null
@@ -132,9 +136,9 @@ pub fn desired(
     Desired {
         objects: made
             .into_iter()
-            .map(|object| (id_of(&object), sealed(object)))
+            .map(|object| (id_of(&object), sealed(cluster, object)))
             .collect(),
-        workload: sealed(workload),
+        workload: sealed(cluster, workload),
         problem,
     }
 }
@@ -143,7 +147,7 @@ impl Desired {
     /// Adds the Secret with the nodes' databases, and returns the value for [`crate::Observed::databases`].
     pub fn add_databases(&mut self, usage: &Usage<'_>, secrets: &DatabaseSecrets) -> BTreeMap<String, Dsn> {
         let (secret, states) = databases::secret(usage, secrets);
-        self.objects.insert(id_of(&secret), sealed(secret));
+        self.objects.insert(id_of(&secret), sealed(usage.cluster, secret));
         states
     }
 
@@ -160,7 +164,7 @@ impl Desired {
         let resolved = resolve(cluster, defaults, neighbours).unwrap_or_default();
         if let Some(settings) = &resolved.settings {
             let secret = federation::settings_secret(cluster, settings);
-            self.objects.insert(id_of(&secret), sealed(secret));
+            self.objects.insert(id_of(&secret), sealed(cluster, secret));
         }
         resolved
     }
@@ -193,12 +197,27 @@ impl Desired {
         hash_of(&self.workload)
     }
 
-    /// Uses the volume size of the existing StatefulSet, whose claim template is immutable. The hash is unchanged.
-    pub fn keep_volume_size(&mut self, size: &str) {
-        let path = "/spec/volumeClaimTemplates/0/spec/resources/requests/storage";
-        if let Some(storage) = self.workload.pointer_mut(path) {
-            *storage = size.into();
+    /// Uses the claim template of the existing StatefulSet, which is immutable. The hash is unchanged. Returns whether its
+    /// class or metadata differ from the spec, for [`crate::observed::Workload::claim_template_differs`].
+    pub fn keep_claim_template(&mut self, live: &Value) -> bool {
+        let Some(claim) = self.workload.pointer_mut("/spec/volumeClaimTemplates/0") else {
+            return false;
+        };
+        claim["spec"]["resources"] = live["spec"]["resources"].clone();
+        let mut differs = false;
+        for (section, field) in [
+            ("spec", "storageClassName"),
+            ("metadata", "labels"),
+            ("metadata", "annotations"),
+        ] {
+            differs |= claim[section].get(field) != live[section].get(field);
+            match (claim[section].as_object_mut(), live[section].get(field)) {
+                (Some(fields), Some(value)) => drop(fields.insert(field.to_owned(), value.clone())),
+                (Some(fields), None) => drop(fields.remove(field)),
+                (None, _) => {}
+            }
         }
+        differs
     }
 
     /// The StatefulSet with that many ordinals, ready to be applied.
@@ -225,8 +244,11 @@ fn id_of(object: &Value) -> ObjectId {
     }
 }
 
-/// Puts the hash of an object into its annotation.
-fn sealed(mut object: Value) -> Value {
+/// Adds the common metadata to an object, and puts its hash into its annotation.
+fn sealed(cluster: &TimCluster, mut object: Value) -> Value {
+    if let Some(metadata) = object.get_mut("metadata") {
+        common_metadata::add(&cluster.spec.common_metadata, metadata);
+    }
     let hash = hash(&object);
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         let annotations = metadata

@@ -69,6 +69,8 @@ pub struct Kubernetes {
     pub orphaned_secrets: BTreeSet<String>,
     /// The retained keys and volume claims that lack protection from pruning.
     pub unprotected: BTreeSet<ObjectId>,
+    /// The pods, volume claims and generated keys whose `spec.commonMetadata` is out of date.
+    pub outdated_metadata: BTreeSet<ObjectId>,
     /// Names of the scheduled pods that wait for their zone.
     pub without_zone: BTreeSet<String>,
     /// The latest Event in which the StatefulSet reports that it cannot create a pod or claim.
@@ -112,6 +114,8 @@ pub struct Secrets {
     pub operator_certificate: Option<Certificate>,
     /// Why the Secret of `spec.dataCenter` cannot be used; see [`crate::data_centers::check_secret`].
     pub data_center_problem: Option<Report>,
+    /// Why the Secret of `spec.storageKeySecretRef` cannot be used; see [`crate::provided_key`].
+    pub provided_key_problem: Option<Report>,
     /// The storage key ring, if it exists and is well-formed.
     pub storage_keys: Option<KeyRing>,
     /// The ID that the federation key yields, if that exists and is well-formed.
@@ -205,6 +209,8 @@ pub struct Workload {
     pub default_image: Option<String>,
     /// Size of the volumes it makes.
     pub volume_size: Option<String>,
+    /// Whether the class or metadata of the volumes it makes differ from the spec.
+    pub claim_template_differs: bool,
     /// Whether it is being deleted.
     pub deleting: bool,
 }

@@ -4,6 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use serde_json::{Value, json};
 use tim_crds::{API_VERSION, TimCluster, labels};
 
+use crate::action::SecretKind;
+
 /// Argo CD treats an object that has an application's instance label and no owner as obsolete, and prunes it.
 const PRUNE_PROTECTION: [(&str, &str); 2] = [
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
@@ -41,6 +43,15 @@ impl Ownership {
     /// Returns whether the operator may overwrite or delete the object.
     pub fn is_ours(self) -> bool {
         matches!(self, Self::Owned | Self::Orphaned)
+    }
+
+    /// Returns whether a Secret with this ownership may serve as the cluster's Secret of that kind.
+    pub fn allows_use_as(self, kind: SecretKind) -> bool {
+        match self {
+            Self::Owned | Self::Orphaned => true,
+            Self::Unmanaged | Self::Foreign => kind.is_read_only(),
+            Self::Superseded => kind == SecretKind::Administrator,
+        }
     }
 }
 
@@ -81,6 +92,15 @@ pub fn prune_protection_patch(object: &ObjectMeta) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_that_the_operator_would_write_must_be_its_own() {
+        for ownership in [Ownership::Unmanaged, Ownership::Foreign, Ownership::Superseded] {
+            assert!(!ownership.allows_use_as(SecretKind::Authority), "{ownership:?}");
+            assert!(!ownership.allows_use_as(SecretKind::NodeTls), "{ownership:?}");
+        }
+        assert!(Ownership::Unmanaged.allows_use_as(SecretKind::Storage));
+    }
 
     #[test]
     fn only_the_clusters_own_objects_without_a_controller_are_orphans() {

@@ -45,6 +45,15 @@ pub(super) async fn protect(context: &Context, seen: &Seen, id: &ObjectId) -> Re
     .await
 }
 
+/// Brings `spec.commonMetadata` up to date on a pod, a volume claim or a generated key.
+pub(super) async fn set_common(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
+    let cluster = &seen.observed.cluster;
+    match seen.snapshot.metadata_patches(cluster).remove(id) {
+        Some(changes) => patch(context, cluster, id, changes).await,
+        None => Ok(()),
+    }
+}
+
 /// Annotates a pod with its zone, which the kubelet passes to the node through a volume.
 pub(super) async fn set_zone(context: &Context, seen: &Seen, node: &str) -> Result<(), Failure> {
     let Some(pod) = seen.snapshot.pods.get(node) else {

@@ -82,11 +82,11 @@ pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectI
     )
 }
 
-/// Deletes one of the cluster's Secrets, unless another controller provides it.
+/// Deletes one of the cluster's Secrets, if the operator created it.
 pub(super) async fn delete_secret(context: &Context, seen: &Seen, kind: SecretKind) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     let metadata = seen.snapshot.secrets.metadata(kind);
-    if metadata.is_some_and(|metadata| Ownership::of(metadata, cluster) == Ownership::Foreign) {
+    if !metadata.is_some_and(|metadata| Ownership::of(metadata, cluster).is_ours()) {
         return Ok(());
     }
     let name = names::secret(&cluster.name_any(), kind);

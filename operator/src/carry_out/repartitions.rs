@@ -19,9 +19,11 @@ pub(super) async fn create(
         field_manager: Some(labels::MANAGER.to_owned()),
         ..PostParams::default()
     };
+    let mut step = step.clone();
+    tim_plan::common_metadata::add_typed(&cluster.spec.common_metadata, &mut step.metadata);
     context.api_writes.add(1, &[]);
     let created = namespaced::<TimRepartition>(context, cluster)
-        .create(&parameters, step)
+        .create(&parameters, &step)
         .await;
     let operation = format!("create TimRepartition {}", step.name_any());
     created.map(drop).map_err(Failure::api(operation))

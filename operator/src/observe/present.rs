@@ -5,6 +5,7 @@ use crate::drift::covers;
 use crate::failure::Failure;
 use crate::kinds;
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DynamicObject, ListParams};
 use kube::{Resource, ResourceExt as _};
 use serde_json::Value;
@@ -38,6 +39,20 @@ pub(super) async fn read(
     ] {
         if let Some(object) = live_object(context, &namespace, &id).await? {
             found.insert(id, object);
+        }
+    }
+    let spec = &cluster.spec;
+    for (kind, is_wanted) in [
+        ("Ingress", spec.ingress.is_some()),
+        ("HTTPRoute", spec.http_route.is_some()),
+    ] {
+        let id = ObjectId::new(kind, names::route(&name));
+        match live_object(context, &namespace, &id).await {
+            Ok(object) => found.extend(object.map(|object| (id, object))),
+            // A Role that was written for an earlier release does not cover these kinds.
+            Err(failure)
+                if !is_wanted && failure.error_type() == tim_catalogue::kubernetes::FORBIDDEN.name => {}
+            Err(failure) => return Err(failure),
         }
     }
     if let Some(secrets) = kinds::api(&context.client, &namespace, "Secret") {
@@ -84,12 +99,14 @@ pub(crate) async fn live_object(
     namespace: &str,
     id: &ObjectId,
 ) -> Result<Option<DynamicObject>, Failure> {
-    match kinds::api(&context.client, namespace, &id.kind) {
-        Some(api) => api
-            .get_opt(&id.name)
-            .await
-            .map_err(Failure::api(format!("read {id}"))),
-        None => Ok(None),
+    let Some(api) = kinds::api(&context.client, namespace, &id.kind) else {
+        return Ok(None);
+    };
+    match api.get(&id.name).await {
+        Ok(object) => Ok(Some(object)),
+        // An API that is not installed responds in plain text, which `get_opt` treats as an error.
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        Err(error) => Err(Failure::api(format!("read {id}"))(error)),
     }
 }
 
@@ -99,6 +116,7 @@ pub(crate) fn workload(
     cluster: &TimCluster,
     set: &StatefulSet,
     desired: &Desired,
+    claim_template_differs: bool,
 ) -> Workload {
     let replicas = replicas(set);
     let live = serde_json::to_value(set).unwrap_or_default();
@@ -112,6 +130,7 @@ pub(crate) fn workload(
         drifted: is_drifted(context, set, &live, &wanted),
         default_image: set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE).cloned(),
         volume_size: volume_size(set).map(str::to_owned),
+        claim_template_differs,
         deleting: set.metadata.deletion_timestamp.is_some(),
     }
 }
@@ -121,9 +140,13 @@ pub(super) fn replicas(set: &StatefulSet) -> u32 {
     u32::try_from(replicas).unwrap_or(0)
 }
 
+pub(super) fn claim_template(set: &StatefulSet) -> Option<&PersistentVolumeClaim> {
+    set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()
+}
+
 /// Returns the size in the claim template.
-pub(super) fn volume_size(set: &StatefulSet) -> Option<&str> {
-    let claim = set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?;
+fn volume_size(set: &StatefulSet) -> Option<&str> {
+    let claim = claim_template(set)?;
     let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
     Some(requests.get("storage")?.0.as_str())
 }

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::action::ObjectId;
-use tim_plan::names;
 use tim_plan::objects::DatabaseSecrets;
 use tim_plan::observed::{ListenerCertificate, Warning};
 use tim_plan::ownership::Ownership;
+use tim_plan::{common_metadata, names};
 
 /// Pending pods whose Events are read. The status shows only the first problem.
 const EXPLAINED_PODS_MAX: usize = 3;
@@ -97,12 +97,37 @@ impl Snapshot {
 
     /// Returns the host name or IP address of each Service's load balancer, by the Service's name.
     pub(super) fn load_balancers(&self) -> BTreeMap<String, String> {
-        let hosts = self.objects.iter().filter_map(|(id, object)| {
+        let services = self.objects.iter().filter(|(id, _)| id.kind == "Service");
+        let hosts = services.filter_map(|(id, object)| {
             let ingress = object.data.pointer("/status/loadBalancer/ingress/0")?;
             let host = ingress.get("ip").or_else(|| ingress.get("hostname"))?;
             Some((id.name.clone(), host.as_str()?.to_owned()))
         });
         hosts.collect()
+    }
+
+    /// Returns a patch for each pod, volume claim and generated key whose `spec.commonMetadata` is out of date.
+    pub(crate) fn metadata_patches(&self, cluster: &TimCluster) -> BTreeMap<ObjectId, serde_json::Value> {
+        let (common, of_pods) = (&cluster.spec.common_metadata, common_metadata::of_pods(cluster));
+        let pods = self.pods.values().map(|pod| ("Pod", &of_pods, &pod.metadata));
+        let claims = self
+            .claims
+            .values()
+            .map(|claim| ("PersistentVolumeClaim", common, &claim.metadata));
+        let secrets = self
+            .secrets
+            .generated(cluster)
+            .into_iter()
+            .map(|metadata| ("Secret", common, metadata));
+        let all = pods.chain(claims).chain(secrets);
+        all.filter(|(_, _, live)| live.deletion_timestamp.is_none())
+            .filter_map(|(kind, common, live)| {
+                Some((
+                    ObjectId::new(kind, live.name.clone()?),
+                    common_metadata::patch(common, live)?,
+                ))
+            })
+            .collect()
     }
 
     /// Returns the UIDs of the objects whose Events may explain a delay.
@@ -123,6 +148,8 @@ impl Snapshot {
         // Some names are needed only if the spec asks for the object.
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
             "ConfigMap" => false,
+            "Ingress" => cluster.spec.ingress.is_some(),
+            "HTTPRoute" => cluster.spec.http_route.is_some(),
             "NetworkPolicy" => cluster.spec.network_policy.enabled,
             "Service" if id.name == names::border_service(&name) => {
                 cluster.spec.has_listener(ListenerName::Border)

@@ -58,7 +58,7 @@ pub static IMAGE_UNAVAILABLE: Cause = Cause {
     what: "An image of a node's pod cannot be pulled or fails to start.",
     why: "The image name or tag is wrong, or the registry denies access.",
     meaning: "Nodes on the previous image keep running.",
-    remedy: "correct spec.image, or the image in spec.pod.overlay",
+    remedy: "correct spec.image, spec.imagePullSecrets, or the image in spec.pod.overlay",
     severity: Severity::Retried,
 };
 
@@ -230,6 +230,30 @@ pub static FEDERATION_NOT_CONNECTED: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The Secret of spec.storageKeySecretRef cannot be used.
+pub static PROVIDED_KEY_UNUSABLE: Cause = Cause {
+    code: "TIM-K120",
+    name: "provided_key_unusable",
+    reason: "StorageKeyUnusable",
+    what: "The Secret of spec.storageKeySecretRef cannot be used.",
+    why: "It does not exist yet, lacks the key, or a line is not 32 bytes in base64.",
+    meaning: "Running nodes are unaffected. No nodes are added or replaced, and the operator generates no key.",
+    remedy: "create the Secret, or check the secret manager that provides it",
+    severity: Severity::Retried,
+};
+
+/// The HTTPRoute of spec.httpRoute cannot be created.
+pub static GATEWAY_API_MISSING: Cause = Cause {
+    code: "TIM-K121",
+    name: "gateway_api_missing",
+    reason: "GatewayApiMissing",
+    what: "The HTTPRoute of spec.httpRoute cannot be created.",
+    why: "The Gateway API CRDs (gateway.networking.k8s.io/v1) are not installed.",
+    meaning: "The nodes run without the route. The operator retries.",
+    remedy: "install the Gateway API CRDs, or use spec.ingress",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -251,4 +275,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &ROTATION_REFUSED,
     &FEDERATION_KEY_UNUSABLE,
     &FEDERATION_NOT_CONNECTED,
+    &PROVIDED_KEY_UNUSABLE,
+    &GATEWAY_API_MISSING,
 ];

@@ -21,8 +21,7 @@ use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
-use tim_plan::trust::STORAGE_KEY_FILE;
-use tim_plan::{SecretKind, names};
+use tim_plan::{names, provided_key};
 use tim_proto::control::v1::Cause;
 
 /// How long the API server may take without `--timeout`.
@@ -101,7 +100,7 @@ impl KubernetesTarget {
             kube::Error::Api(answer) if answer.is_forbidden() => {
                 Failure::new(&kubernetes::FORBIDDEN, format!("{what}: {}", answer.message))
             }
-            kube::Error::Api(answer) if answer.is_not_found() && answer.reason != "NotFound" => {
+            kube::Error::Api(answer) if answer.code == 404 && answer.reason != "NotFound" => {
                 Failure::new(&kubernetes::CRD_MISSING, format!("{what}: {}", answer.message))
             }
             kube::Error::Api(answer) => {
@@ -323,14 +322,15 @@ impl Target for KubernetesTarget {
 
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
         let object = self.cluster(cluster).await?;
-        let storage = self.secret(&names::secret(cluster, SecretKind::Storage)).await?;
+        let location = provided_key::location(&object);
+        let storage = self.secret(&location.name).await?;
         let shared = match &object.spec.data_center {
             Some(data_center) => self.secret(&data_center.secret_ref.name).await?,
             None => None,
         };
         Ok(ClusterKeys {
             cluster: object,
-            storage_key: storage.and_then(|secret| Some(secret.data?.remove(STORAGE_KEY_FILE)?.0)),
+            storage_key: storage.and_then(|secret| Some(secret.data?.remove(&location.key)?.0)),
             shared,
         })
     }

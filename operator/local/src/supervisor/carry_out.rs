@@ -101,6 +101,7 @@ impl Supervisor {
             | Action::GrowVolume { .. }
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
+            | Action::SetCommonMetadata(_)
             | Action::SetZone { .. } => Ok(()),
         }
     }

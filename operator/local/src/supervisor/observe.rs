@@ -35,6 +35,7 @@ impl Supervisor {
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);
         let federation = self.follow_other_clusters(&mut cluster)?;
+        let provided_key_problem = crate::provided_key::write(&self.store, &self.directory, &cluster)?;
         data_centers::supply_secret(&self.settings.directory, &cluster)?;
         let data_center_problem = data_centers::write_link_key(&self.settings.directory, &cluster)?;
         let nodes: Vec<Node> = self
@@ -56,6 +57,7 @@ impl Supervisor {
             config_problem: crate::launch::configuration_problem(&cluster),
             secrets: Secrets {
                 data_center_problem,
+                provided_key_problem,
                 ..self.secrets.clone()
             },
             databases: databases::as_observed(&self.places),

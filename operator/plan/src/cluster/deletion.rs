@@ -42,7 +42,9 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
             .keys()
             .all(|name| name == crate::names::ONLY_DATABASE);
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete && only_volumes;
-    let keys = SecretKind::RETAINED.into_iter();
+    let is_provided =
+        |kind: &SecretKind| *kind == SecretKind::Storage && spec.storage_key_secret_ref.is_some();
+    let keys = SecretKind::RETAINED.into_iter().filter(|kind| !is_provided(kind));
     let obsolete = keys.filter(|kind| nothing_stays && observed.secrets.present.contains(kind));
     actions.extend(obsolete.map(Action::DeleteSecret));
     actions.push(Action::RemoveFinalizer);

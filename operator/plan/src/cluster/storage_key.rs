@@ -6,9 +6,9 @@ use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_proto::control::v1::StorageKeyStatus as Reported;
 
 use crate::{
-    action::{Action, SecretKind},
-    names,
+    action::Action,
     observed::{KeyRing, Observed},
+    provided_key,
     trust::STORAGE_KEYS_MAX,
 };
 
@@ -48,10 +48,9 @@ fn request(observed: &Observed) -> Request {
 }
 
 fn check(observed: &Observed, ring: KeyRing, generation: u32) -> Request {
-    let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
-    let secret = names::secret(cluster, SecretKind::Storage);
+    let secret = provided_key::location(&observed.cluster).name;
     // Its real source would restore the Secret, and so destroy the only copy of the new key.
-    if !ring.managed {
+    if !ring.managed || observed.cluster.spec.storage_key_secret_ref.is_some() {
         return Request::Refuse(format!(
             "Secret {secret} is not managed by the operator; append the new key at the Secret's source"
         ));

@@ -47,7 +47,7 @@ pub(super) fn template_is_outdated(observed: &Observed, workload: &Workload) -> 
         .volume_size
         .as_ref()
         .is_some_and(|size| !quantity::equal(size, wanted));
-    differs && too_small(observed).next().is_none()
+    workload.claim_template_differs || differs && too_small(observed).next().is_none()
 }
 
 /// Returns `status.storageSize`.

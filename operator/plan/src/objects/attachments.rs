@@ -8,19 +8,14 @@ use crate::attachments::credential_files;
 const VOLUME: &str = "tim-s3";
 
 pub(super) fn mount(source: &Source<'_>) -> Option<Value> {
-    source.cluster.spec.attachments.s3.as_ref()?;
+    volume(source)?;
     Some(json!({"name": VOLUME, "mountPath": paths::S3, "readOnly": true}))
 }
 
 /// Optional, so that a node starts without the Secret, reports that, and serves everything but attachments until it appears.
 pub(super) fn volume(source: &Source<'_>) -> Option<Value> {
-    let reference = &source
-        .cluster
-        .spec
-        .attachments
-        .s3
-        .as_ref()?
-        .credentials_secret_ref;
+    let s3 = source.cluster.spec.attachments.s3.as_ref()?;
+    let reference = s3.credentials_secret_ref.as_ref()?;
     let items = credential_files(reference).map(|(key, path)| json!({"key": key, "path": path}));
     Some(json!({"name": VOLUME, "secret": {
         "secretName": reference.name,
@@ -61,6 +56,20 @@ mod tests {
         assert_eq!((s3.bucket.as_str(), s3.region.as_str()), ("files", "eu-west-1"));
         assert_eq!(s3.access_key_id_file, file("AWS_ACCESS_KEY_ID"));
         assert_eq!(s3.secret_access_key_file, file("AWS_SECRET_ACCESS_KEY"));
+
+        assert!(
+            !node_toml.contains("credentials") && !node_toml.contains("virtual"),
+            "{node_toml}"
+        );
+
+        let role = json!({"bucket": "files", "credentials": "WebIdentity", "virtualHostedStyle": true});
+        let (pod, node_toml, _) = plan(json!({"attachments": {"s3": role}}));
+        let s3 = toml::from_str::<NodeConfig>(&node_toml).unwrap().attachments.s3;
+        assert_eq!(
+            json!([s3.credentials, s3.virtual_hosted_style]),
+            json!(["web_identity", true])
+        );
+        assert!(!pod.to_string().contains(VOLUME));
 
         // Released nodes reject the section, so it must be absent by default.
         let (pod, node_toml, without) = plan(json!({"attachments": {}}));

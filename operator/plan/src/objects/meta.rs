@@ -36,3 +36,10 @@ pub(super) fn all_labels(cluster: &TimCluster) -> BTreeMap<&'static str, String>
 pub(super) fn selector_labels(source: &Source<'_>) -> BTreeMap<&'static str, String> {
     selector(source.cluster).into_iter().collect()
 }
+
+/// Sets a field of `object`, unless the value is null or an empty list or map.
+pub(super) fn set_unless_empty(object: &mut Value, field: &str, value: Value) {
+    if !value.is_null() && value != json!([]) && value != json!({}) {
+        object[field] = value;
+    }
+}

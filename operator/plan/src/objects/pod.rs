@@ -10,10 +10,10 @@ use tim_crds::{
 
 use super::{
     CONTAINER, Source, ZONE_VOLUME, attachments, config, data_center, federation, listener_certificates,
-    meta::{all_labels, selector_labels},
+    meta::{all_labels, selector_labels, set_unless_empty},
     overlay, paths, presence, requests,
 };
-use crate::{action::SecretKind, databases::LIST_FILE, names, trust};
+use crate::{action::SecretKind, common_metadata, databases::LIST_FILE, names, provided_key, trust};
 
 /// File with the pod's zone.
 const ZONE_FILE: &str = "zone";
@@ -27,7 +27,7 @@ pub(super) const SECRET_MODE: u32 = 0o440;
 /// # Errors
 /// The overlay makes something else than a pod of it (`TIM-C102`).
 pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
-    let own = json!({
+    let mut own = json!({
         "metadata": {"labels": pod_labels(source)},
         "spec": {
             "serviceAccountName": names::node_objects(&source.intent.name),
@@ -40,6 +40,11 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
             "volumes": volumes(source),
         },
     });
+    set_unless_empty(
+        &mut own["spec"],
+        "imagePullSecrets",
+        json!(source.cluster.spec.image_pull_secrets),
+    );
     let above = Value::Object(source.cluster.spec.pod.overlay.clone());
     let mut merged = overlay::merged(own, &above);
     if let Err(error) = serde_json::from_value::<PodTemplateSpec>(merged.clone()) {
@@ -54,6 +59,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
     for (label, value) in pod_labels(source) {
         merged["metadata"]["labels"][label] = value.into();
     }
+    common_metadata::add(&common_metadata::of_pods(source.cluster), &mut merged["metadata"]);
     Ok(merged)
 }
 
@@ -252,11 +258,16 @@ fn volumes(source: &Source<'_>) -> Value {
         })
     };
     let zone = format!("metadata.annotations['{}']", labels::ANNOTATION_ZONE);
+    let storage_key = provided_key::location(source.cluster);
     let mut volumes = vec![
         configuration("config", vec![config::NODE_TOML.to_owned()]),
         json!({"name": ZONE_VOLUME, "downwardAPI": {"items": [{"path": ZONE_FILE, "fieldRef": {"fieldPath": zone}}]}}),
         only("cluster", SecretKind::Cluster, trust::KEY_RING_FILE),
-        only("storage", SecretKind::Storage, trust::STORAGE_KEY_FILE),
+        json!({"name": "storage", "secret": {
+            "secretName": storage_key.name,
+            "defaultMode": SECRET_MODE,
+            "items": [{"key": storage_key.key, "path": trust::STORAGE_KEY_FILE}],
+        }}),
         // Whole, never by subPath, which does not refresh.
         json!({"name": "tls", "secret": {"secretName": secret(SecretKind::NodeTls), "defaultMode": SECRET_MODE}}),
         // Only who administers misses it: a Secret that is being made anew keeps no node from starting.

@@ -8,16 +8,19 @@ use tim_crds::{
 
 use super::{
     Source,
-    meta::{metadata, selector_labels},
+    meta::{metadata, selector_labels, set_unless_empty},
 };
 use crate::names;
 
 /// Nodes ask nothing of the API server: their account has no token.
 pub(super) fn service_account(source: &Source<'_>) -> Value {
+    let mut metadata = metadata(source, &names::node_objects(&source.intent.name));
+    let annotations = &source.cluster.spec.pod.service_account_annotations;
+    set_unless_empty(&mut metadata, "annotations", json!(annotations));
     json!({
         "apiVersion": "v1",
         "kind": "ServiceAccount",
-        "metadata": metadata(source, &names::node_objects(&source.intent.name)),
+        "metadata": metadata,
         "automountServiceAccountToken": false,
     })
 }

@@ -5,7 +5,7 @@ use tim_crds::cluster::{ListenerName, PEER_PORT, ServiceType};
 
 use super::{
     Source,
-    meta::{metadata, selector_labels},
+    meta::{metadata, selector_labels, set_unless_empty},
 };
 use crate::names;
 
@@ -93,7 +93,11 @@ fn between_clusters(source: &Source<'_>, name: &str, listener: ListenerName) -> 
         "tcp"
     };
     let mut service = of_listener(source, name, listener, listener.as_str(), protocol);
-    if spec.federation.is_some() && spec.listener(listener).service.type_ != ServiceType::ClusterIP {
+    let wanted = spec.listener(listener).service;
+    if spec.federation.is_some()
+        && wanted.type_ != ServiceType::ClusterIP
+        && wanted.external_traffic_policy.is_none()
+    {
         // Preserves source addresses, which the quotas per subnet need.
         service["spec"]["externalTrafficPolicy"] = "Local".into();
     }
@@ -108,14 +112,25 @@ fn of_listener(
     protocol: &str,
 ) -> Value {
     let listener = source.cluster.spec.listener(listener);
-    let port = json!({"name": port_name, "port": listener.port, "targetPort": port_name, "protocol": "TCP", "appProtocol": protocol});
-    let mut service = service(
-        source,
-        name,
-        json!({"type": listener.service.type_.as_str(), "ports": [port]}),
-    );
-    if !listener.service.annotations.is_empty() {
-        service["metadata"]["annotations"] = json!(listener.service.annotations);
+    let wanted = &listener.service;
+    let mut port = json!({"name": port_name, "port": listener.port, "targetPort": port_name, "protocol": "TCP", "appProtocol": protocol});
+    set_unless_empty(&mut port, "nodePort", json!(wanted.node_port));
+    let mut spec = json!({"type": wanted.type_.as_str(), "ports": [port]});
+    for (field, value) in [
+        ("externalTrafficPolicy", json!(wanted.external_traffic_policy)),
+        ("loadBalancerClass", json!(wanted.load_balancer_class)),
+        (
+            "loadBalancerSourceRanges",
+            json!(wanted.load_balancer_source_ranges),
+        ),
+        ("ipFamilyPolicy", json!(wanted.ip_family_policy)),
+    ] {
+        set_unless_empty(&mut spec, field, value);
+    }
+    let mut service = service(source, name, spec);
+    set_unless_empty(&mut service["metadata"], "annotations", json!(wanted.annotations));
+    for (key, value) in &wanted.labels {
+        service["metadata"]["labels"][key] = value.as_str().into();
     }
     service
 }

@@ -9,7 +9,7 @@ use super::{
     meta::{metadata, selector_labels},
     pod,
 };
-use crate::names;
+use crate::{common_metadata, names};
 
 /// Old templates kept by the controller; the plan does not go back by itself.
 const HISTORY: u32 = 2;
@@ -40,7 +40,7 @@ pub(super) fn stateful_set(source: &Source<'_>) -> Result<Value, Report> {
     }))
 }
 
-/// Cannot change once written, but for the size, for which the plan makes the StatefulSet anew around its pods.
+/// Immutable. For a change, the plan recreates the StatefulSet and keeps its pods.
 fn claim(source: &Source<'_>) -> Value {
     let storage = &source.cluster.spec.storage;
     let mut spec = json!({
@@ -50,10 +50,12 @@ fn claim(source: &Source<'_>) -> Value {
     if let Some(class) = &storage.storage_class_name {
         spec["storageClassName"] = class.clone().into();
     }
+    let mut metadata = json!({"name": "data", "labels": selector_labels(source)});
+    common_metadata::add(&source.cluster.spec.common_metadata, &mut metadata);
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": "data", "labels": selector_labels(source)},
+        "metadata": metadata,
         "spec": spec,
     })
 }

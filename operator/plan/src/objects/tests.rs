@@ -427,3 +427,114 @@ fn a_node_reserves_what_its_user_does_not_name() {
         "128Mi"
     );
 }
+
+#[test]
+fn common_metadata_reaches_every_object_and_restarts_no_node() {
+    let mut spec = json!({
+        "networkPolicy": {"enabled": true},
+        "ingress": {"host": "chat.example.org"},
+        "httpRoute": {"parentRefs": [{"name": "public"}]},
+        "listeners": [{"name": "client", "port": 5080, "service": {"labels": {"tier": "edge"}}}],
+    });
+    let revision = |spec: &Value| Intent::new(&cluster(spec.clone()), "tim:1", &BTreeMap::new()).revision;
+    let before = revision(&spec);
+    spec["commonMetadata"] =
+        json!({"labels": {"team": "im", "tier": "core"}, "annotations": {"owner": "ops"}});
+    assert_eq!(revision(&spec), before);
+    let desired = of(spec);
+    let set = desired.workload(1);
+    let mut objects: Vec<&Value> = desired.ids().filter_map(|id| desired.get(id)).collect();
+    objects.extend([
+        &set,
+        &set["spec"]["template"],
+        &set["spec"]["volumeClaimTemplates"][0],
+    ]);
+    assert_eq!(objects.len(), 12);
+    for object in objects {
+        let metadata = &object["metadata"];
+        let has_own = object["kind"] == "Service" && metadata["name"] == "chat";
+        assert_eq!(metadata["labels"]["tier"], if has_own { "edge" } else { "core" });
+        assert_eq!(metadata["labels"]["team"], "im", "{object}");
+        assert_eq!(metadata["annotations"]["owner"], "ops", "{object}");
+    }
+    assert!(!set["spec"]["selector"].to_string().contains("team"));
+}
+
+#[test]
+fn the_live_claim_template_is_kept_and_its_differences_are_reported() {
+    let claim = |desired: &Desired| desired.workload(1)["spec"]["volumeClaimTemplates"][0].clone();
+    let changes = [
+        json!({}),
+        json!({"storage": {"storageClassName": "fast"}}),
+        json!({"commonMetadata": {"labels": {"team": "im"}}}),
+    ];
+    for (live, wanted) in changes
+        .iter()
+        .flat_map(|live| changes.iter().map(move |wanted| (live, wanted)))
+    {
+        let (template, mut desired) = (claim(&of(live.clone())), of(wanted.clone()));
+        assert_eq!(desired.keep_claim_template(&template), live != wanted);
+        assert_eq!(claim(&desired), template);
+    }
+}
+
+#[test]
+fn service_fields_and_routes_follow_the_spec() {
+    let fields = json!({
+        "type": "LoadBalancer",
+        "externalTrafficPolicy": "Local",
+        "loadBalancerClass": "example.org/lb",
+        "loadBalancerSourceRanges": ["10.0.0.0/8"],
+        "ipFamilyPolicy": "PreferDualStack",
+    });
+    let mut service = fields.clone();
+    service["nodePort"] = 30_080.into();
+    let desired = of(json!({
+        "listeners": [{"name": "client", "port": 443, "service": service}],
+        "ingress": {"host": "chat.example.org", "ingressClassName": "traefik", "tlsSecretName": "tls"},
+        "httpRoute": {"parentRefs": [{"name": "public", "sectionName": "https"}], "hostnames": ["chat.example.org"]},
+    }));
+    let service = json!(get::<Service>(&desired, "Service", "chat").spec);
+    for (field, value) in fields.as_object().expect("fields") {
+        assert_eq!(&service[field], value);
+    }
+    assert_eq!(service["ports"][0]["nodePort"], 30_080);
+    let ingress = json!(get::<k8s_openapi::api::networking::v1::Ingress>(&desired, "Ingress", "chat").spec);
+    let backend = &ingress["rules"][0]["http"]["paths"][0]["backend"]["service"];
+    assert_eq!(backend["port"]["name"], service["ports"][0]["name"]);
+    assert_eq!(ingress["ingressClassName"], "traefik");
+    assert_eq!(
+        ingress["tls"],
+        json!([{"hosts": ["chat.example.org"], "secretName": "tls"}])
+    );
+    let route = get::<Value>(&desired, "HTTPRoute", "chat");
+    assert_eq!(
+        route["spec"]["rules"],
+        json!([{"backendRefs": [{"name": "chat", "port": 443}]}])
+    );
+    assert_eq!(
+        route["spec"]["parentRefs"],
+        json!([{"name": "public", "sectionName": "https"}])
+    );
+}
+
+#[test]
+fn pods_use_the_pull_secrets_and_the_provided_storage_key() {
+    let pod = |spec| of(spec).workload(1)["spec"]["template"].clone();
+    let revision = |pod: &Value| pod["metadata"]["labels"][labels::LABEL_REVISION].clone();
+    let plain = pod(json!({}));
+    let pulling = pod(json!({"imagePullSecrets": [{"name": "registry"}]}));
+    assert_eq!(pulling["spec"]["imagePullSecrets"], json!([{"name": "registry"}]));
+    let provided = pod(json!({"storageKeySecretRef": {"name": "vault", "key": "ring"}}));
+    let volumes = provided["spec"]["volumes"].as_array().expect("volumes");
+    let storage = volumes
+        .iter()
+        .find(|volume| volume["name"] == "storage")
+        .expect("a volume");
+    assert_eq!(storage["secret"]["secretName"], "vault");
+    assert_eq!(
+        storage["secret"]["items"],
+        json!([{"key": "ring", "path": "storage.key"}])
+    );
+    assert!(revision(&pulling) != revision(&plain) && revision(&provided) != revision(&plain));
+}

@@ -1,11 +1,12 @@
 //! Storage key rotation.
 
-use crate::model::running;
+use crate::model::{Model, planned_condition, running};
+use serde_json::json;
 use tim_crds::cluster::StorageKeyPhase as Phase;
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_plan::observed::{KeyRing, Observed};
 use tim_plan::trust::{append_storage_keys, count_storage_keys, new_storage_key};
-use tim_plan::{Action, plan};
+use tim_plan::{Action, SecretKind, plan, provided_key};
 use tim_proto::control::v1::StorageKeyStatus;
 
 /// A cluster with the annotation, that many keys in its Secret, and nodes that report (loaded, active, completed).
@@ -82,4 +83,30 @@ fn appending_keeps_the_existing_keys() -> anyhow::Result<()> {
     assert!(append_storage_keys(ring.as_bytes(), 3)?.is_none());
     assert!(append_storage_keys(b"", 2)?.is_none());
     Ok(())
+}
+
+#[test]
+fn a_provided_key_is_awaited_and_never_created_extended_or_deleted() {
+    let mut model = Model::new(json!({
+        "storageKeySecretRef": {"name": "chat-storage"},
+        "storage": {"retain": {"whenDeleted": "Delete"}},
+    }));
+    let reference = provided_key::location(&model.cluster);
+    model.secrets.provided_key_problem = provided_key::read(&reference, None).err();
+    (0..5).for_each(|_| drop(model.tick(usize::MAX)));
+    assert!(model.workload.is_none());
+    let waiting = planned_condition(&model.observed(), "Reconciled");
+    assert!(waiting.starts_with("False TIM-K120"), "{waiting}");
+
+    model.secrets.provided_key_problem = None;
+    model.secrets.present.insert(SecretKind::Storage);
+    model.settle();
+    let mut rotation = observed("2", 1, (1, 1, 1));
+    rotation.cluster.spec.storage_key_secret_ref = Some(reference);
+    assert_eq!(outcome(&rotation).1, Some(Phase::Refused));
+
+    model.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(model.now));
+    (0..5).for_each(|_| drop(model.tick(usize::MAX)));
+    assert!(model.deleted && model.secrets.present.contains(&SecretKind::Storage));
+    assert_eq!(model.storage_keys_made, 0);
 }

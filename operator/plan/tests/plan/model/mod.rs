@@ -321,6 +321,7 @@ impl Model {
             Action::GrowVolume { .. }
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
+            | Action::SetCommonMetadata(_)
             | Action::SetZone { .. } => {}
             Action::DeleteSecret(kind) => drop(self.secrets.present.remove(kind)),
             Action::RemoveFinalizer => {
@@ -405,6 +406,7 @@ impl Model {
             drifted: false,
             default_image: Some("tim:1".into()),
             volume_size: None,
+            claim_template_differs: false,
             deleting: false,
         });
     }
