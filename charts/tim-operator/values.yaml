@@ -32,7 +32,7 @@ rbac:
   create: true
   # -- `cluster` grants access to all namespaces. `namespaced` creates Roles only in the watched namespaces.
   scope: cluster
-  # -- Add TimClusters and TimRepartitions to the built-in view, edit and admin roles. Requires scope `cluster`.
+  # -- Add TimClusters, TimRepartitions and TimBackups to the built-in view, edit and admin roles. Requires scope `cluster`.
   aggregate: true
 
 # -- Namespaces to watch. Defaults to all, or to the release namespace if rbac.scope is `namespaced`.

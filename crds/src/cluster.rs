@@ -1,6 +1,7 @@
 //! `TimCluster`: the desired shape of one cluster, and what is known of it.
 
 mod attachments;
+mod backup;
 mod data_center;
 mod databases;
 mod federation;
@@ -14,6 +15,7 @@ mod storage;
 mod storage_key;
 
 pub use attachments::{Attachments, CredentialSource, S3, S3Credentials};
+pub use backup::{Backup, BackupSummary, Restore, Retention};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
@@ -78,6 +80,12 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0").message(Message::Expression(
         "'TIM-C104 storage.size cannot shrink (from ' + oldSelf.spec.storage.size + ' to ' + self.spec.storage.size + '): volumes only grow. try: size: ' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)".into()
     )).field_path(".spec.storage.size"),
+    validation = Rule::new("!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))").message(
+        "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases"
+    ).field_path(".spec.restore"),
+    validation = Rule::new("has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) && has(oldSelf.status.restoredFrom)").message(
+        "TIM-C104 restore cannot be removed before it is complete, or the cluster would start empty. try: correct it, or delete the TimCluster"
+    ).field_path(".spec.restore"),
     validation = Rule::new("has(self.spec.dataCenter) || !has(oldSelf.spec.dataCenter) || !has(oldSelf.status) || !has(oldSelf.status.dataCenters)").message(
         "TIM-C104 dataCenter cannot be removed once nodes have run with it. try: retire the other members"
     ).field_path(".spec.dataCenter")
@@ -204,6 +212,15 @@ pub struct TimClusterSpec {
     /// triggers a rolling restart and does not move existing files.
     #[serde(default, skip_serializing_if = "Attachments::is_empty")]
     pub attachments: Attachments,
+
+    /// Destination, schedule and retention of backups. Skipped by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<Backup>>,
+
+    /// Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.
+    /// Removing the field afterwards triggers a rolling restart. Refused by `tim up`; use `tim restore`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Box<Restore>>,
 
     /// Replication with the clusters of other data centres.
     #[serde(default, skip_serializing_if = "Option::is_none")]

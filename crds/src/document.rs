@@ -131,7 +131,7 @@ fn document(file: &str, root: &Node) -> Result<Read, Problems> {
         })));
     }
     let group = api_version.split('/').next().unwrap_or_default();
-    if group != GROUP {
+    if group != GROUP || kind == "TimBackup" {
         if kind == "TimCluster" || kind == "TimRepartition" {
             return Err(wrong_version(&origin, api_version).into());
         }

@@ -20,6 +20,8 @@ pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 pub const LABEL_REVISION: &str = "timcluster.io/revision";
 /// Label on the TimRepartitions that the operator creates in Declarative mode: the number of the step.
 pub const LABEL_LAYOUT_STEP: &str = "timcluster.io/layout-step";
+/// Label on scheduled TimBackups: the UID of their TimCluster. Retention deletes no backup without it.
+pub const LABEL_SCHEDULED_BY: &str = "timcluster.io/scheduled-by";
 
 /// On owned objects: hash of the desired object, so that an unchanged one is not written again.
 pub const ANNOTATION_DESIRED: &str = "timcluster.io/desired-hash";
@@ -46,5 +48,5 @@ pub const ANNOTATION_RECOVER_RESULT: &str = "timcluster.io/recover-result";
 /// Value of [`ANNOTATION_RECOVER_RESULT`] on success.
 pub const RECOVERED: &str = "recovered";
 
-/// Finalizer of both resources.
+/// Finalizer of TimClusters and TimRepartitions.
 pub const FINALIZER: &str = "timcluster.io/finalizer";

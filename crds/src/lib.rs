@@ -1,9 +1,14 @@
-//! The two resources of `timcluster.io`, as Rust types, as committed YAML and as a checker of what users write.
+//! The resources of `timcluster.io`, as Rust types, as committed YAML and as a checker of what users write.
 //!
 //! Three things come from one source, so that they cannot differ: the types that operator and command line work with,
 //! the CustomResourceDefinitions that an API server enforces ([`yaml`]), and the checks that `tim up` makes of a file
 //! without any API server ([`document`]): the same schema, the same defaults, the same rules, the same messages.
 
+#[allow(
+    unreachable_pub,
+    reason = "the derive of schemas repeats each struct inside a function"
+)]
+pub mod backup;
 #[allow(
     unreachable_pub,
     reason = "the derive of schemas repeats each struct inside a function"
@@ -21,11 +26,12 @@ mod schema;
 pub mod testing;
 pub mod yaml;
 
+pub use backup::{TimBackup, TimBackupSpec, TimBackupStatus};
 pub use cluster::{TimCluster, TimClusterSpec, TimClusterStatus};
 pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 pub use repartition::{TimRepartition, TimRepartitionSpec, TimRepartitionStatus};
 
-/// The API group of both resources.
+/// The API group of all resources.
 pub const GROUP: &str = "timcluster.io";
 
 /// The one version served and stored.

@@ -4,7 +4,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::Value;
 
-use crate::{TimCluster, TimRepartition, schema};
+use crate::{TimBackup, TimCluster, TimRepartition, schema};
 
 /// Why no definition could be made; a fault of the types, found by this crate's tests. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
@@ -26,18 +26,18 @@ pub struct File {
     pub text: String,
 }
 
-/// Both definitions, as they are published.
+/// All definitions, as they are published.
 ///
 /// # Errors
 /// [`Error`], which a test of this crate rules out.
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, Error> {
-    [TimCluster::crd(), TimRepartition::crd()]
+    [TimCluster::crd(), TimRepartition::crd(), TimBackup::crd()]
         .iter()
         .map(|definition| schema::published(definition).map_err(Error::from))
         .collect()
 }
 
-/// Both definitions as the files of `crds/yaml`.
+/// All definitions as the files of `crds/yaml`.
 ///
 /// # Errors
 /// [`Error`], which a test of this crate rules out.

@@ -10,6 +10,14 @@
 - name: an empty list of databases is none
   message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 3). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
   spec: {replicas: 3, databases: []}
+- name: restore added to an existing cluster
+  message: "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases"
+  old: {}
+  spec: {restore: {backupName: monday, s3: {bucket: b, credentialsSecretRef: {name: keys}}}}
+- name: unfinished restore removed
+  message: "TIM-C104 restore cannot be removed before it is complete, or the cluster would start empty. try: correct it, or delete the TimCluster"
+  old: {restore: {backupName: monday, s3: {bucket: b, credentialsSecretRef: {name: keys}}}}
+  spec: {}
 - name: name of 41 characters
   message: "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
   metadataName: abcdefghijabcdefghijabcdefghijabcdefghija

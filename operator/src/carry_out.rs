@@ -1,5 +1,6 @@
 //! Carrying a plan out: each action is one idempotent request.
 
+mod backups;
 mod metadata;
 mod nodes;
 mod objects;
@@ -68,6 +69,7 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
         } => nodes::drain(context, seen, node, uid, *deadline, *leave_control_group).await,
         Action::Undrain { node, uid } => nodes::undrain(context, seen, node, uid).await,
         Action::DeleteNode { node, uid, reason } => nodes::delete(context, seen, node, uid, *reason).await,
+        Action::Backup(action) => Box::pin(backups::action(context, cluster, action)).await,
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
         Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,
         Action::DeleteRepartition { name } => repartitions::delete(context, cluster, name).await,

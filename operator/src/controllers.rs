@@ -1,6 +1,7 @@
-//! The two controllers, one pair per watched namespace, until the process is told to stop.
+//! The controllers, one set per watched namespace, until the process is told to stop.
 
 pub(crate) mod backoff;
+mod backup;
 mod cluster;
 mod recovery;
 mod repartition;
@@ -60,7 +61,8 @@ pub(crate) async fn run(context: Arc<Context>, settings: &Settings, stop: Cancel
         };
         let clusters = clusters(Arc::clone(&context), &scope, concurrency, stop.clone());
         let repartitions = repartitions(Arc::clone(&context), &scope, concurrency, stop.clone());
-        futures::future::join(clusters, repartitions)
+        let backups = backup::run(Arc::clone(&context), &scope, concurrency, stop.clone());
+        futures::future::join3(clusters, repartitions, backups)
     });
     join_all(all).await;
 }
@@ -99,6 +101,7 @@ fn clusters(
     controller = watch_labelled::<NetworkPolicy>(controller, scope, &context);
     controller = watch_labelled::<Ingress>(controller, scope, &context);
     controller = watch_neighbours(controller, scope, &context);
+    controller = backup::watch(controller, scope, &context);
     let known = controller.store();
     let (on_secret, on_repartition, on_error) =
         (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));

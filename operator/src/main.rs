@@ -1,4 +1,4 @@
-//! Entry point of `tim-operator`: wires settings, telemetry, API server, lease and the two controllers.
+//! Entry point of `tim-operator`: wires settings, telemetry, API server, lease and the controllers.
 
 mod carry_out;
 mod check;

@@ -118,6 +118,21 @@ impl NodeLinks {
     where
         Call: Future<Output = Result<tonic::Response<Reply>, tonic::Status>>,
     {
+        self.call_within(CALL_TIMEOUT, trust, node, operation, call).await
+    }
+
+    /// As [`Self::call`], with another timeout.
+    pub(crate) async fn call_within<Reply, Call>(
+        &self,
+        timeout: Duration,
+        trust: &OperatorTrust,
+        node: &NodeAddress,
+        operation: &str,
+        call: impl FnOnce(NodeControlClient<Channel>) -> Call,
+    ) -> Result<Reply, Failure>
+    where
+        Call: Future<Output = Result<tonic::Response<Reply>, tonic::Status>>,
+    {
         let failure = |reason: String| Failure::Node {
             operation: format!("{operation} {}", node.name),
             reason,
@@ -126,7 +141,7 @@ impl NodeLinks {
             .channel(&trust.open()?, &trust.cluster_id, node)
             .await
             .map_err(|error| failure(error.to_string()))?;
-        match tokio::time::timeout(CALL_TIMEOUT, call(NodeControlClient::new(channel))).await {
+        match tokio::time::timeout(timeout, call(NodeControlClient::new(channel))).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             Ok(Err(status)) => {
                 self.forget(&node.uid);
@@ -134,10 +149,7 @@ impl NodeLinks {
             }
             Err(_) => {
                 self.forget(&node.uid);
-                Err(failure(format!(
-                    "no response within {} s",
-                    CALL_TIMEOUT.as_secs()
-                )))
+                Err(failure(format!("no response within {} s", timeout.as_secs())))
             }
         }
     }

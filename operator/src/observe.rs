@@ -132,6 +132,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     let warning = |uid: Option<String>| snapshot.warnings.get(&uid?);
     Kubernetes {
         failed: Vec::new(),
+        backups: snapshot.backups.clone(),
         orphaned_secrets: earlier
             .map(|(id, _)| id.name.clone())
             .chain(snapshot.secrets.orphans(cluster))

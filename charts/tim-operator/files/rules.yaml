@@ -4,12 +4,12 @@ clusters:
 - apiGroups: [timcluster.io]
   resources: [timclusters]
   verbs: [get, list, watch, patch]
-# In Declarative mode, the operator creates TimRepartitions and deletes old ones.
+# The operator creates TimRepartitions in Declarative mode and TimBackups on a schedule, and deletes old ones.
 - apiGroups: [timcluster.io]
-  resources: [timrepartitions]
+  resources: [timrepartitions, timbackups]
   verbs: [list, watch, create, patch, delete]
 - apiGroups: [timcluster.io]
-  resources: [timclusters/status, timrepartitions/status]
+  resources: [timclusters/status, timrepartitions/status, timbackups/status]
   verbs: [patch]
 # Required to set owner references when the OwnerReferencesPermissionEnforcement admission plugin is enabled.
 - apiGroups: [timcluster.io]

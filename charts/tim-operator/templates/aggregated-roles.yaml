@@ -10,7 +10,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [timcluster.io]
-  resources: [timclusters, timclusters/scale, timclusters/status, timrepartitions, timrepartitions/status]
+  resources: [timclusters, timclusters/scale, timclusters/status, timrepartitions, timrepartitions/status, timbackups, timbackups/status]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,7 +22,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [timcluster.io]
-  resources: [timclusters, timrepartitions]
+  resources: [timclusters, timrepartitions, timbackups]
   verbs: [create, update, patch, delete, deletecollection]
 - apiGroups: [timcluster.io]
   resources: [timclusters/scale]

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DataCenterStatus, FederationStatus, StorageKeyStatus};
+use super::{BackupSummary, DataCenterStatus, FederationStatus, StorageKeyStatus};
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -83,6 +83,13 @@ pub struct TimClusterStatus {
     /// Generations of the storage key, and the progress of a rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_key: Option<StorageKeyStatus>,
+    /// The latest completed backup, and the schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupSummary>,
+    /// Name of the backup that the cluster started from. Set once `spec.restore` is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub restored_from: Option<String>,
     /// Replication to each other data centre, as the nodes last reported it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]

@@ -11,10 +11,10 @@ const DEPTH_MAX: usize = 6;
 pub(super) fn render() -> String {
     let mut page = page_head(
         "Custom resources",
-        "Fields of TimCluster and TimRepartition, also available through `kubectl explain timcluster.spec`. Both \
+        "Fields of TimCluster, TimRepartition and TimBackup, also available through `kubectl explain timcluster.spec`. Both \
          `kubectl apply` and `tim up` reject unknown fields; `tim up` also suggests the closest valid name.",
     );
-    for kind in ["TimCluster", "TimRepartition"] {
+    for kind in ["TimCluster", "TimRepartition", "TimBackup"] {
         let Ok(Some(schema)) = tim_crds::yaml::open_api(kind) else {
             continue;
         };

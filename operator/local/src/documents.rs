@@ -133,7 +133,8 @@ impl Source {
         }
         self.check_names(&clusters)?;
         let names: Vec<String> = clusters.iter().map(|(cluster, _)| cluster.name_any()).collect();
-        let with_related = |(cluster, origin): (TimCluster, Origin)| {
+        let with_related = |(mut cluster, origin): (TimCluster, Origin)| {
+            let backup = crate::backup_fields::remove(&mut cluster, &origin).map_err(Problems::from)?;
             crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
             let mut repartitions = shared.repartitions.clone();
             // Each supervisor applies only its own cluster's repartitions.
@@ -146,7 +147,7 @@ impl Source {
                 origin,
                 repartitions,
                 secrets: shared.secrets.clone(),
-                skipped: shared.skipped.clone(),
+                skipped: shared.skipped.iter().cloned().chain(backup).collect(),
             })
         };
         clusters.into_iter().map(with_related).collect()

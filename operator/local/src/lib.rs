@@ -5,6 +5,7 @@
 
 mod assignment;
 mod attachments;
+mod backup_fields;
 pub mod certificates;
 pub mod changes;
 pub mod control;

@@ -105,6 +105,8 @@ pub enum Action {
         /// Name of the TimRepartition.
         name: String,
     },
+    /// Create or expire a scheduled TimBackup.
+    Backup(crate::backup::schedule::Action),
     /// Delete the workload and with it all nodes.
     DeleteWorkload {
         /// Of the observed workload.

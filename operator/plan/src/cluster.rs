@@ -3,6 +3,7 @@
 //! The order is that of dependence: Secrets and certificates, then objects, then the workload, then single nodes. At most
 //! one node is away because the plan wants it so; see `disruption`.
 
+mod backup;
 mod certificates;
 mod deletion;
 mod disruption;
@@ -57,6 +58,8 @@ struct Work {
     deferred: Option<Report>,
     /// Progress towards a declared layout.
     layout: layout::Outcome,
+    /// The backup schedule.
+    backup: crate::backup::schedule::Plan,
 }
 
 /// Makes the plan.
@@ -66,6 +69,7 @@ pub fn plan(observed: &Observed) -> Plan {
     let problems = problems::find(observed, &intent);
     let mut work = Work {
         layout: layout::plan(observed, problems.iter().any(|problem| problem.blocks)),
+        backup: backup::schedule(observed, &intent),
         ..Work::default()
     };
     let actions = if intent.deleting {
@@ -116,6 +120,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
         workload::scale_in(observed, intent, work, &mut actions);
     }
     actions.append(&mut work.layout.actions);
+    actions.extend(work.backup.actions.drain(..).map(Action::Backup));
     actions
 }
 
@@ -142,6 +147,7 @@ fn secrets(observed: &Observed, actions: &mut Vec<Action>) {
             // A data centre copies its storage key from the shared Secret.
             SecretKind::Storage => {
                 observed.cluster.spec.storage_key_secret_ref.is_none()
+                    && observed.cluster.spec.restore.is_none()
                     && !problems::has_been_made(observed)
                     && observed.secrets.data_center_problem.is_none()
             }

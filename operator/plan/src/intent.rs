@@ -157,6 +157,12 @@ fn restarting_settings(
     if let Some(reference) = &spec.storage_key_secret_ref {
         settings["storageKeySecretRef"] = json!(reference);
     }
+    if let Some(backup) = &spec.backup {
+        settings["backup"] = json!(backup.s3);
+    }
+    if let Some(restore) = &spec.restore {
+        settings["restore"] = json!(restore);
+    }
     if let Some(data_center) = &spec.data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }

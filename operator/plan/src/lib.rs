@@ -13,6 +13,7 @@
 
 pub mod action;
 pub mod attachments;
+pub mod backup;
 pub mod cluster;
 pub mod common_metadata;
 pub mod condition;

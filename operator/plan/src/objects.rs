@@ -4,6 +4,7 @@
 //! operator means. A hash of each stands in its annotation: an unchanged object is not written again.
 
 mod attachments;
+mod backup;
 mod config;
 mod data_center;
 mod databases;
@@ -40,6 +41,8 @@ pub use databases::{DatabaseSecrets, SecretData};
 
 /// Name of the node's container.
 pub const CONTAINER: &str = "node";
+/// Name of the init container that restores a backup.
+pub const RESTORE_CONTAINER: &str = "restore";
 /// Name of the volume with the pod's zone. Pods created by earlier releases lack it.
 pub const ZONE_VOLUME: &str = "tim-zone";
 /// Value of the component label on configuration Secrets.

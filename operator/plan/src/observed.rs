@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use tim_catalogue::Report;
 use tim_crds::{
-    TimCluster, TimRepartition,
+    TimBackup, TimCluster, TimRepartition,
     cluster::{DataCenterState, ListenerName},
     repartition::RepartitionPhase,
 };
@@ -63,6 +63,8 @@ pub struct Observed {
 pub struct Kubernetes {
     /// Actions whose last attempt failed.
     pub failed: Vec<FailedAction>,
+    /// The TimBackups of this cluster, if it has `spec.backup`.
+    pub backups: Vec<TimBackup>,
     /// Secrets and ConfigMaps that a pod or the live pod template mounts.
     pub mounted: BTreeSet<ObjectId>,
     /// Names of the cluster's Secrets that have lost their owner reference.

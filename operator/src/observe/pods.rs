@@ -11,7 +11,7 @@ use tim_crds::cluster::PEER_PORT;
 use tim_crds::labels;
 use tim_plan::action::ObjectId;
 use tim_plan::names;
-use tim_plan::objects::{CONTAINER, ZONE_VOLUME};
+use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER, ZONE_VOLUME};
 use tim_plan::observed::{Node, NodePhase, NodeReport, Trouble, Warning};
 
 /// Reasons of a waiting container that mean: this image does not start.
@@ -207,7 +207,7 @@ fn container_trouble(container: &ContainerStatus) -> Option<Trouble> {
     let own_error = exit
         .message
         .as_deref()
-        .filter(|_| name == CONTAINER)
+        .filter(|_| name == CONTAINER || name == RESTORE_CONTAINER)
         .and_then(node_error);
     Some(own_error.unwrap_or_else(|| Trouble {
         cause: &kubernetes::CONTAINER_FAILING,

@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
-use tim_crds::{TimCluster, TimRepartition};
+use tim_crds::{TimBackup, TimCluster, TimRepartition};
 use tim_plan::names;
 use tim_plan::objects::{DatabaseSecrets, SecretData};
 use tim_plan::observed::ListenerCertificate;
@@ -86,6 +86,21 @@ pub(crate) async fn repartitions(
         .into_iter()
         .filter(|repartition| repartition.spec.cluster_ref.name == name);
     Ok(own.collect())
+}
+
+/// Lists the TimBackups of a cluster that has `spec.backup`.
+pub(crate) async fn backups(context: &Context, cluster: &TimCluster) -> Result<Vec<TimBackup>, Failure> {
+    if cluster.spec.backup.is_none() {
+        return Ok(Vec::new());
+    }
+    let api = Api::<TimBackup>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    let all = api.list(&ListParams::default()).await;
+    let mut own = all.map_err(Failure::api("list timbackups"))?.items;
+    own.retain(|backup| backup.spec.cluster_ref.name == cluster.name_any());
+    for backup in &mut own {
+        backup.metadata.managed_fields = None;
+    }
+    Ok(own)
 }
 
 /// Reads the TimClusters that `federation.bootstrap` names and that exist.

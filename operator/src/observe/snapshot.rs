@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, DynamicObject, ListParams};
 use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
-use tim_crds::{TimCluster, TimRepartition};
+use tim_crds::{TimBackup, TimCluster, TimRepartition};
 use tim_plan::action::ObjectId;
 use tim_plan::objects::DatabaseSecrets;
 use tim_plan::observed::{ListenerCertificate, Warning};
@@ -36,6 +36,7 @@ pub(crate) struct Snapshot {
     /// Volume claims by the name of their node.
     pub(crate) claims: BTreeMap<String, PersistentVolumeClaim>,
     pub(super) repartitions: Vec<TimRepartition>,
+    pub(super) backups: Vec<TimBackup>,
     /// The TimClusters that `federation.bootstrap` names.
     pub(super) neighbours: Vec<TimCluster>,
     /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
@@ -78,6 +79,7 @@ impl Snapshot {
             listener_certificates: references::listener_certificates(context, cluster).await?,
             objects: present::read(context, cluster).await?,
             repartitions: references::repartitions(context, cluster).await?,
+            backups: references::backups(context, cluster).await?,
             neighbours: references::neighbours(context, cluster).await?,
             stateful_set,
             pods,

@@ -14,6 +14,7 @@ mod cause;
 pub mod command_line;
 pub mod configuration;
 pub mod kubernetes;
+pub mod kubernetes_backup;
 pub mod node;
 pub mod protocol;
 pub mod repartition;
@@ -33,6 +34,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         repartition::ALL,
         protocol::ALL,
         kubernetes::ALL,
+        kubernetes_backup::ALL,
         command_line::ALL,
         administration::ALL,
     ]

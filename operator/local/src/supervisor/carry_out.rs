@@ -99,6 +99,7 @@ impl Supervisor {
             Action::ApplyObject(_)
             | Action::RemoveObject(_)
             | Action::GrowVolume { .. }
+            | Action::Backup(_)
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
             | Action::SetCommonMetadata(_)

@@ -41,7 +41,9 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
             .databases
             .keys()
             .all(|name| name == crate::names::ONLY_DATABASE);
-    let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete && only_volumes;
+    let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete
+        && only_volumes
+        && !super::backup::needs_key(&observed.cluster);
     let is_provided =
         |kind: &SecretKind| *kind == SecretKind::Storage && spec.storage_key_secret_ref.is_some();
     let keys = SecretKind::RETAINED.into_iter().filter(|kind| !is_provided(kind));

@@ -89,6 +89,12 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
     problems.extend(uncreated(observed, intent));
+    problems.extend(
+        super::backup::slow_restore(observed).map(|(report, stalls)| Problem {
+            stalls,
+            ..Problem::noted(Area::Nodes, report)
+        }),
+    );
     nodes(observed, intent, &mut problems);
     let failed = observed.kubernetes.failed.iter();
     let failures = failed
@@ -160,12 +166,15 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     }
     let federation_key = super::federation::key_problem(observed);
     problems.extend(federation_key.map(|report| Problem::blocking(Area::Spec, report)));
+    problems.extend(super::backup::old_volume(observed).map(|report| Problem::blocking(Area::Spec, report)));
     let refusal = super::storage_key::refusal(observed);
     problems.extend(refusal.map(|report| Problem::stalling(Area::Objects, report)));
     let storage_key = SecretKind::Storage;
     if observed.cluster.spec.storage_key_secret_ref.is_some() {
         let unusable = observed.secrets.provided_key_problem.clone();
         problems.extend(unusable.map(|report| Problem::blocking(Area::Databases, report)));
+    } else if let Some(report) = super::backup::missing_key(observed).filter(|_| !has_been_made(observed)) {
+        problems.push(Problem::blocking(Area::Databases, report));
     } else if !observed.secrets.present.contains(&storage_key) && has_been_made(observed) {
         let name = names::secret(&intent.name, storage_key);
         let report = Report::new(

@@ -102,6 +102,8 @@ pub(super) fn build(
         layout_plan: work.layout.status.clone(),
         certificates: certificates_of(observed, intent),
         storage_key: storage_key::status(observed, before.storage_key),
+        backup: work.backup.summary.clone(),
+        restored_from: super::backup::restored_from(observed),
         data_centers: data_centers::of(observed, &before.data_centers),
         federation: federation::status(observed),
     }

@@ -47,6 +47,7 @@ pub(super) fn files(
     for (index, (_, content)) in secrets.into_iter().enumerate() {
         files.insert(extra_file(index), content.to_owned());
     }
+    files.extend(super::backup::files(cluster, &node_toml)?);
     Ok(Some(files))
 }
 

@@ -55,6 +55,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
         return Err(report.with_remedy("write the overlay as a partial pod template with metadata and spec"));
     }
     requests::add_defaults(&mut merged["spec"], CONTAINER);
+    super::backup::add_to_pod(source, &mut merged["spec"]);
     // By these the nodes are found and told apart, whatever the overlay says.
     for (label, value) in pod_labels(source) {
         merged["metadata"]["labels"][label] = value.into();

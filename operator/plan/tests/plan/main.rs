@@ -1,5 +1,6 @@
 //! The planner against a model of Kubernetes.
 
+mod backups;
 mod data_centers;
 mod databases;
 mod failures;

@@ -894,6 +894,26 @@ pub static OPERATOR_BACKOFF_OBJECT_COUNT: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.operator.backup.healthy`
+pub static OPERATOR_BACKUP_HEALTHY: Metric = Metric {
+    name: "tim.operator.backup.healthy",
+    unit: "1",
+    kind: MetricKind::Gauge,
+    description: "0 if the cluster's latest backup failed or a scheduled one is overdue, otherwise 1",
+    attributes: &[&K8S_NAMESPACE_NAME, &CLUSTER_NAME],
+    stability: Stability::Development,
+};
+
+/// `tim.operator.backup.last_success`
+pub static OPERATOR_BACKUP_LAST_SUCCESS: Metric = Metric {
+    name: "tim.operator.backup.last_success",
+    unit: "s",
+    kind: MetricKind::Gauge,
+    description: "Unix time of the data in the cluster's latest completed backup",
+    attributes: &[&K8S_NAMESPACE_NAME, &CLUSTER_NAME],
+    stability: Stability::Development,
+};
+
 /// `tim.operator.leader`
 pub static OPERATOR_LEADER: Metric = Metric {
     name: "tim.operator.leader",
@@ -1033,6 +1053,8 @@ pub static METRICS: &[&Metric] = &[
     &OPERATOR_RECONCILE_DURATION,
     &OPERATOR_API_WRITES,
     &OPERATOR_BACKOFF_OBJECT_COUNT,
+    &OPERATOR_BACKUP_HEALTHY,
+    &OPERATOR_BACKUP_LAST_SUCCESS,
     &OPERATOR_LEADER,
     &PROCESS_MEMORY_USAGE,
     &PROCESS_UPTIME,

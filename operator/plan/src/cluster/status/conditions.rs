@@ -34,6 +34,8 @@ pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> 
         progressing("Reconciling", picture),
         stalled(picture),
     ];
+    judgements.extend(picture.work.backup.health.clone());
+    judgements.extend(crate::cluster::backup::restore_condition(picture.observed));
     judgements.extend(super::data_centers::in_sync(picture.observed));
     judgements.extend(federation::connected(picture.observed));
     merge(

@@ -319,6 +319,7 @@ impl Model {
                 panic!("{action:?} in Manual mode")
             }
             Action::GrowVolume { .. }
+            | Action::Backup(_)
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
             | Action::SetCommonMetadata(_)

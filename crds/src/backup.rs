@@ -1,0 +1,154 @@
+//! `TimBackup`: one backup of a cluster.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Condition, Time, repartition::ClusterRef};
+
+/// One backup of a TimCluster. Deleting this object leaves the backup in the bucket.
+#[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[kube(
+    group = "timcluster.io",
+    version = "v1alpha1",
+    kind = "TimBackup",
+    namespaced,
+    status = "TimBackupStatus",
+    derive = "PartialEq",
+    derive = "Default",
+    shortname = "timb",
+    category = "tim",
+    doc = "One backup of a TimCluster. Deleting this object leaves the backup in the bucket. Skipped by `tim up`.",
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "Current phase of the backup."),
+    printcolumn(name = "Backup", type_ = "string", json_path = ".status.backupName", description = "Name of the backup in the bucket."),
+    printcolumn(name = "Key", type_ = "string", json_path = ".status.storageKey.id", description = "Storage key that a restore needs."),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Reason for the current phase.", priority = 1),
+    validation = Rule::new("size(self.metadata.name) <= 63").message("TIM-C106 metadata.name must have at most 63 characters")
+)]
+#[x_kube(
+    validation = Rule::new("self.clusterRef == oldSelf.clusterRef").message("TIM-C104 clusterRef cannot be changed. try: create another TimBackup"),
+    validation = Rule::new("!oldSelf.deleteData || self.deleteData").message("TIM-C104 deleteData cannot be undone. try: create another TimBackup")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct TimBackupSpec {
+    /// TimCluster to back up, in the same namespace. Its `spec.backup` names the bucket. Immutable.
+    pub cluster_ref: ClusterRef,
+    /// Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field. Cannot be undone.
+    #[serde(default)]
+    pub delete_data: bool,
+}
+
+/// Observed state of the backup.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct TimBackupStatus {
+    /// Spec generation that this status reflects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// Current phase of the backup.
+    #[serde(default)]
+    pub phase: BackupPhase,
+    /// Cause of a delay or failure, and its remedy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub phase_reason: Option<String>,
+    /// Name of the backup in the bucket, for `spec.restore.backupName`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub backup_name: Option<String>,
+    /// `s3://BUCKET/PREFIX/NAME`. Set once complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1100))]
+    pub location: Option<String>,
+    /// Storage key that a restore needs. The backup does not contain it. Set once complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_key: Option<RequiredKey>,
+    /// The point in time that the backup contains. Set once complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point_in_time: Option<Time>,
+    /// Node that runs the current attempt, or that completed the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub node: Option<String>,
+    /// Number of attempts started. Each starts from the beginning.
+    #[serde(default)]
+    pub attempts: i32,
+    /// Amount of data written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<BackupProgress>,
+    /// Standard Kubernetes status conditions: `Complete`, `Failed` and `Waiting`. Only the one that is true is listed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
+    /// Time at which the backup completed or failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+}
+
+/// Current phase of the backup.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum BackupPhase {
+    /// No attempt is running; see `phaseReason`.
+    #[default]
+    Pending,
+    /// A node is writing the backup.
+    Running,
+    /// The whole backup is in the bucket.
+    Completed,
+    /// The operator has stopped retrying; see `phaseReason`.
+    Failed,
+    /// The backup is being deleted from the bucket.
+    Deleting,
+}
+
+/// Storage key that a restore needs.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct RequiredKey {
+    /// Secret that held the key when the backup completed.
+    #[schemars(length(max = 253))]
+    pub secret_name: String,
+    /// Newest key that the backup needs, as GENERATION-HASH. Later versions of the Secret also contain it.
+    #[schemars(length(max = 128))]
+    pub id: String,
+}
+
+/// Amount of data written.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupProgress {
+    /// Number of database rows.
+    pub rows: i64,
+    /// Number of attachments.
+    pub attachments: i64,
+    /// Number of attachments that were deleted before they could be copied.
+    pub missing_attachments: i64,
+    /// Size in bytes.
+    pub bytes: i64,
+    /// Time of the last change to the counters, which are refreshed at most every 10 seconds.
+    pub updated_at: Time,
+}
+
+impl TimBackup {
+    /// Returns a backup of `cluster` that has not been created yet.
+    pub fn of_cluster(name: &str, cluster: &str) -> Self {
+        let spec = TimBackupSpec {
+            cluster_ref: ClusterRef {
+                name: cluster.to_owned(),
+            },
+            delete_data: false,
+        };
+        Self::new(name, spec)
+    }
+
+    /// Returns `status.phase`, which is Pending until the operator writes a status.
+    pub fn phase(&self) -> BackupPhase {
+        self.status
+            .as_ref()
+            .map(|status| status.phase)
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,80 @@
+//! Where and when a cluster is backed up, and the backup that it starts from.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::S3;
+use crate::Time;
+
+/// Destination, schedule and retention of backups.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Backup {
+    /// Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups where they are.
+    pub s3: S3,
+    /// Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken
+    /// only on request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 128),
+        regex(pattern = r"^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$")
+    )]
+    pub schedule: Option<String>,
+    /// Deletes old scheduled backups. If omitted, every completed backup is kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<Retention>,
+    /// Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup is overdue.
+    #[serde(default = "timeout_seconds")]
+    #[schemars(range(min = 60, max = 604800))]
+    pub timeout_seconds: u32,
+}
+
+fn timeout_seconds() -> u32 {
+    21_600
+}
+
+/// A completed scheduled backup is deleted once neither rule keeps it.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Retention {
+    /// Keeps this many of the newest backups, whatever their age.
+    #[schemars(range(min = 1, max = 1000))]
+    pub keep_last: u32,
+    /// Also keeps every backup that is younger than this many days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 3650))]
+    pub keep_days: Option<u32>,
+}
+
+/// The backup that a new cluster starts from.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Restore {
+    /// Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup.
+    #[schemars(length(max = 253), regex(pattern = r"^[-A-Za-z0-9_][-A-Za-z0-9_.]*$"))]
+    pub backup_name: String,
+    /// Bucket that holds the backup. Read access is enough.
+    pub s3: S3,
+}
+
+/// Results of the cluster's backups.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupSummary {
+    /// Name in the bucket of the newest completed backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub last_successful_backup: Option<String>,
+    /// The point in time that this backup contains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_successful_time: Option<Time>,
+    /// Latest scheduled time for which a TimBackup was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_schedule_time: Option<Time>,
+    /// Next scheduled time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_schedule_time: Option<Time>,
+    /// Time since which a scheduled backup has been due and none has completed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_since: Option<Time>,
+}

@@ -1,0 +1,19 @@
+# A new cluster that starts from a backup. Kubernetes only; see docs/how-to/backup-kubernetes.md.
+# It needs the Secrets chat-storage (the backup's storage key), chat-backup (examples/backup.yaml) and
+# chat-d0 (an empty database; examples/postgresql.yaml).
+apiVersion: timcluster.io/v1alpha1
+kind: TimCluster
+metadata:
+  name: chat
+spec:
+  replicas: 3
+  databases:
+  - name: d0
+    dsnSecretRef: {name: chat-d0, key: dsn}
+  restore:
+    backupName: chat-20261228-0300-5f0c21ab
+    s3:
+      bucket: chat-backups
+      prefix: production
+      endpoint: https://s3.example # omit for AWS
+      credentialsSecretRef: {name: chat-backup}

@@ -1,0 +1,108 @@
+//! Backups and restores in the plan of a cluster. The restore itself runs in an init container of every pod.
+
+use jiff::SignedDuration;
+use tim_catalogue::{Report, kubernetes_backup as causes};
+use tim_crds::TimCluster;
+
+use super::facts;
+use crate::{
+    action::SecretKind, backup::schedule, condition::Judgement, intent::Intent, objects::RESTORE_CONTAINER,
+    observed::Observed, provided_key, trust::STORAGE_KEY_FILE,
+};
+
+/// How long a restore runs before the status explains the delay.
+const RESTORE_NOTICE: SignedDuration = SignedDuration::from_secs(60);
+/// How long it runs before the cluster counts as stalled. TIM-K147 quotes it.
+const RESTORE_DEADLINE: SignedDuration = SignedDuration::from_hours(1);
+
+pub(super) fn schedule(observed: &Observed, intent: &Intent) -> schedule::Plan {
+    let status = observed.cluster.status.as_ref();
+    let has_run = status.is_some_and(|status| {
+        status
+            .backup
+            .as_ref()
+            .is_some_and(|backup| backup.last_schedule_time.is_some())
+    });
+    // The first backup waits for a node that knows the destination. Later ones do not wait for a rolling update.
+    let mut healthy = observed.nodes.iter().filter(|node| facts::is_healthy(node));
+    schedule::plan(schedule::Observed {
+        now: observed.now,
+        cluster: &observed.cluster,
+        backups: &observed.kubernetes.backups,
+        has_node: healthy.any(|node| has_run || node.revision == intent.revision),
+    })
+}
+
+/// Returns whether a backup may need the cluster's storage key, which must then outlive the cluster.
+pub(super) fn needs_key(cluster: &TimCluster) -> bool {
+    let has_history = cluster
+        .status
+        .iter()
+        .any(|status| status.backup.is_some() || status.restored_from.is_some());
+    cluster.spec.backup.is_some() || cluster.spec.restore.is_some() || has_history
+}
+
+/// Returns the value of `status.restoredFrom`. A node responds only after its pod's restore has succeeded.
+pub(super) fn restored_from(observed: &Observed) -> Option<String> {
+    let recorded = observed
+        .cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.restored_from.clone());
+    let has_started = observed.nodes.iter().any(|node| node.report.is_some());
+    let restore = observed.cluster.spec.restore.as_ref().filter(|_| has_started);
+    recorded.or_else(|| Some(restore?.backup_name.clone()))
+}
+
+pub(super) fn restore_condition(observed: &Observed) -> Option<Judgement> {
+    if let Some(name) = restored_from(observed) {
+        return Some(Judgement::yes(
+            "Restored",
+            "Restored",
+            format!("started from backup {name}"),
+        ));
+    }
+    let name = &observed.cluster.spec.restore.as_ref()?.backup_name;
+    let message = format!("no node starts before backup {name} is restored; see the Ready condition");
+    Some(Judgement::yes("Restoring", "Restoring", message))
+}
+
+/// Reports the missing key of a cluster that starts from a backup.
+pub(super) fn missing_key(observed: &Observed) -> Option<Report> {
+    observed.cluster.spec.restore.as_ref()?;
+    let secret = provided_key::location(&observed.cluster).name;
+    let observation = format!(
+        "create Secret {secret} with the backup's {STORAGE_KEY_FILE}; no key is generated for a restore"
+    );
+    let is_missing = !observed.secrets.present.contains(&SecretKind::Storage);
+    is_missing.then(|| Report::new(&causes::RESTORE_KEY_MISSING, observation))
+}
+
+/// Reports a volume that exists before the cluster that starts from a backup has created any.
+pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
+    let is_new = observed.cluster.spec.restore.is_some() && !super::problems::has_been_made(observed);
+    let claim = crate::names::volume_claim(observed.volumes.keys().next().filter(|_| is_new)?);
+    let observation = format!(
+        "a restore needs new volumes, but claim {claim} exists; use another cluster name, or delete the claim if its data is not needed"
+    );
+    Some(Report::new(&causes::RESTORE_ON_OLD_VOLUME, observation))
+}
+
+/// Reports a restore that takes long, and whether it has passed its deadline. A failed one is its pod's trouble.
+pub(super) fn slow_restore(observed: &Observed) -> Option<(Report, bool)> {
+    if observed.nodes.iter().any(|node| node.trouble.is_some()) {
+        return None;
+    }
+    let running = format!("init container {RESTORE_CONTAINER} ");
+    let node = observed.nodes.iter().find(|node| {
+        let reason = observed.kubernetes.pending.get(&node.name);
+        reason.is_some_and(|reason| reason.starts_with(&running))
+    })?;
+    let age = observed.now.duration_since(node.created);
+    let observation = format!(
+        "the restore is still running; follow it with kubectl logs {} --container {RESTORE_CONTAINER}",
+        node.name
+    );
+    let report = Report::new(&causes::RESTORE_STILL_RUNNING, observation);
+    (age >= RESTORE_NOTICE).then_some((report, age >= RESTORE_DEADLINE))
+}

@@ -1,0 +1,186 @@
+//! Backups against a model of the API server, the nodes and the bucket, and restores in the plan of a cluster.
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod restores;
+mod world;
+
+use proptest::prelude::*;
+use serde_json::json;
+use tim_crds::{TimBackup, backup::BackupPhase};
+use tim_plan::backup::is_settled;
+use world::{Event, Kill, NODES, World};
+
+const TIMEOUT_SECONDS: i64 = 3_600;
+
+fn event() -> impl Strategy<Value = Event> {
+    let kill = prop_oneof![
+        4 => Just(Kill::Never),
+        1 => prop::sample::select(vec![Kill::AfterCall, Kill::AfterStatus, Kill::LostReply, Kill::StaleCache]),
+    ];
+    prop_oneof![
+        4 => prop::sample::select(vec![3, 25, 700, 3_600, 50_000]).prop_map(Event::Wait),
+        4 => (0..4_usize).prop_map(Event::Schedule),
+        12 => (0..4_usize, kill).prop_map(|(index, kill)| Event::Reconcile(index, kill)),
+        5 => Just(Event::NodesWork),
+        2 => (0..NODES).prop_map(Event::RestartNode),
+        1 => (0..NODES).prop_map(Event::ToggleReady),
+        1 => Just(Event::ToggleBucket),
+        1 => Just(Event::BackUp),
+        1 => (0..4_usize).prop_map(Event::DeleteObject),
+    ]
+}
+
+fn hourly(retention: serde_json::Value) -> World {
+    World::new(json!({"schedule": "@hourly", "retention": retention, "timeoutSeconds": TIMEOUT_SECONDS}))
+}
+
+fn reason(backup: &TimBackup) -> &str {
+    let status = backup.status.as_ref().unwrap();
+    status.phase_reason.as_deref().unwrap_or_default()
+}
+
+proptest! {
+    /// The world checks the safety rules at every step.
+    #[test]
+    fn every_backup_ends_whole_or_failed_and_retention_keeps_the_good_ones(
+        events in prop::collection::vec(event(), 0..150),
+        keep_last in 1..3_usize,
+        keep_days in prop::option::of(Just(1)),
+    ) {
+        let mut world = hourly(json!({"keepLast": keep_last, "keepDays": keep_days}));
+        events.into_iter().for_each(|event| world.apply(event));
+
+        // Without any repair, nothing stays unfinished, and every failure or wait names a remedy.
+        world.apply(Event::Wait(TIMEOUT_SECONDS));
+        world.reconcile_all();
+        for backup in world.backups() {
+            prop_assert!(is_settled(&backup) || backup.spec.delete_data, "{backup:?}");
+            prop_assert!(backup.phase() != BackupPhase::Failed || reason(&backup).contains(". try: "));
+        }
+
+        // After the repair and a day, exactly the backups to keep are left, and the operator is idle.
+        world.repair();
+        for _ in 0..keep_last {
+            world.apply(Event::Wait(86_400));
+            world.settle();
+        }
+        prop_assert_eq!(world.good_scheduled().len(), keep_last);
+        prop_assert_eq!(world.health(), "True Completed");
+        let requests = world.requests;
+        world.settle();
+        prop_assert_eq!(world.requests, requests);
+    }
+}
+
+#[test]
+fn an_interrupted_backup_is_retried_twice() {
+    for (restarts, phase) in [(2, BackupPhase::Completed), (3, BackupPhase::Failed)] {
+        let mut world = World::new(json!({}));
+        world.apply(Event::BackUp);
+        for _ in 0..restarts {
+            world.reconcile_all();
+            world.apply(Event::RestartNode(0));
+            world.reconcile_all();
+            assert!(reason(&world.backups()[0]).starts_with("TIM-K142 chat-0 "));
+            let requests = world.requests;
+            world.reconcile_all();
+            assert_eq!(world.requests, requests, "no attempt starts during the backoff");
+            world.apply(Event::Wait(20));
+        }
+        world.settle();
+        let status = world.backups()[0].status.clone().unwrap();
+        assert_eq!((status.phase, status.attempts), (phase, 3));
+        let key = status
+            .storage_key
+            .map(|key| format!("{} {}", key.secret_name, key.id));
+        let is_whole = phase == BackupPhase::Completed;
+        assert_eq!(key.as_deref(), is_whole.then_some("chat-storage 1-abc"));
+        assert_eq!(world.health() == "False LastBackupFailed", !is_whole);
+    }
+}
+
+#[test]
+fn an_obstacle_fails_a_backup_after_ten_minutes_but_a_queue_does_not() {
+    type Obstacle = fn(&mut World);
+    let obstacles: [(Obstacle, &str); 3] = [
+        (|world| world.cluster.spec.backup = None, "TIM-K140"),
+        (
+            |world| (0..NODES).for_each(|node| world.apply(Event::ToggleReady(node))),
+            "TIM-K141",
+        ),
+        (|world| world.apply(Event::ToggleBucket), "TIM-S152"),
+    ];
+    for (obstacle, code) in obstacles {
+        let mut world = World::new(json!({}));
+        obstacle(&mut world);
+        world.apply(Event::BackUp);
+        for (seconds, phase) in [
+            (0, BackupPhase::Pending),
+            (599, BackupPhase::Pending),
+            (1, BackupPhase::Failed),
+        ] {
+            world.apply(Event::Wait(seconds));
+            world.reconcile_all();
+            let backup = &world.backups()[0];
+            assert!(
+                backup.phase() == phase && reason(backup).starts_with(code),
+                "{backup:?}"
+            );
+        }
+    }
+    let mut world = World::new(json!({}));
+    for _ in 0..2 {
+        world.apply(Event::BackUp);
+        world.reconcile_all();
+    }
+    world.apply(Event::Wait(3_000));
+    world.reconcile_all();
+    world.settle();
+    let phases: Vec<_> = world.backups().iter().map(TimBackup::phase).collect();
+    assert_eq!(phases, [BackupPhase::Completed; 2]);
+}
+
+#[test]
+fn missed_times_give_one_backup_which_is_overdue_after_the_timeout() {
+    let mut world = hourly(json!(null));
+    world.settle();
+    assert!(
+        world.backups().is_empty(),
+        "no time has come since the cluster was created"
+    );
+    (0..NODES).for_each(|node| world.apply(Event::ToggleReady(node)));
+    for (seconds, health) in [(10_000, "True NoneYet"), (TIMEOUT_SECONDS, "False BackupOverdue")] {
+        world.apply(Event::Wait(seconds));
+        world.apply(Event::Schedule(usize::MAX));
+        assert_eq!(world.health(), health);
+    }
+    world.repair();
+    world.settle();
+    let names: Vec<_> = world
+        .backups()
+        .into_iter()
+        .map(|backup| backup.metadata.name)
+        .collect();
+    assert_eq!(names, [Some("chat-20261228-0300".to_owned())]);
+    assert_eq!(world.health(), "True Completed");
+
+    world.cluster.spec.backup.as_mut().unwrap().schedule = Some("0 25 * * *".into());
+    world.settle();
+    assert!(world.health().starts_with("False"));
+}
+
+#[test]
+fn a_new_cluster_of_the_same_name_never_expires_the_backups_of_the_old_one() {
+    let mut world = hourly(json!({"keepLast": 1}));
+    world.apply(Event::Wait(3_600));
+    world.settle();
+    let old = world.backups();
+    assert_eq!(old.len(), 1);
+    world.cluster.metadata.uid = Some("another".into());
+    world.cluster.status = None;
+    for _ in 0..3 {
+        world.apply(Event::Wait(3_600));
+        world.settle();
+    }
+    assert_eq!((world.backups().len(), &world.backups()[0]), (2, &old[0]));
+}

@@ -1,0 +1,194 @@
+//! What `spec.backup` and `spec.restore` do to pods, keys and the status of a cluster.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use jiff::SignedDuration;
+use serde_json::{Value, json};
+use tim_config::NodeConfig;
+use tim_crds::TimCluster;
+use tim_plan::{
+    Action, SecretKind, condition::is_true, intent::Intent, objects::desired, observed::NodePhase, plan,
+};
+
+use crate::model::Model;
+
+fn s3(bucket: &str) -> Value {
+    json!({"bucket": bucket, "prefix": "eu/", "credentialsSecretRef": {"name": bucket}})
+}
+
+fn restoring() -> Model {
+    Model::new(json!({"restore": {"backupName": "monday", "s3": s3("old")}, "backup": {"s3": s3("new")}}))
+}
+
+fn pod(cluster: &TimCluster) -> Value {
+    desired(cluster, "tim:1", &BTreeMap::new()).workload(1)["spec"]["template"]["spec"].clone()
+}
+
+fn revision(cluster: &TimCluster) -> String {
+    Intent::new(cluster, "tim:1", &BTreeMap::new()).revision
+}
+
+/// Follows a path in a container to the name of its Secret and the key there.
+fn source_of(pod: &Value, container: &Value, path: &str) -> (String, String) {
+    let items = |list: &Value| list.as_array().unwrap().clone();
+    let (directory, file) = path.rsplit_once('/').unwrap();
+    let mount = items(&container["volumeMounts"])
+        .into_iter()
+        .find(|mount| mount["mountPath"] == directory);
+    let name = &mount.unwrap()["name"];
+    let volume = items(&pod["volumes"])
+        .into_iter()
+        .find(|volume| volume["name"] == *name);
+    let found = items(&volume.unwrap()["projected"]["sources"])
+        .into_iter()
+        .find_map(|source| {
+            let item = items(&source["secret"]["items"])
+                .into_iter()
+                .find(|item| item["path"] == file)?;
+            Some((
+                source["secret"]["name"].as_str()?.to_owned(),
+                item["key"].as_str()?.to_owned(),
+            ))
+        });
+    found.unwrap()
+}
+
+#[test]
+fn the_restore_and_the_node_each_read_their_own_bucket() {
+    let mut cluster = restoring().cluster;
+    let overlay = json!({"spec": {"initContainers": [{"name": "proxy"}], "containers": [{"name": "node", "envFrom": [{"prefix": "A"}]}]}});
+    cluster.spec.pod.overlay = serde_json::from_value(overlay).unwrap();
+    let (objects, pod) = (desired(&cluster, "tim:1", &BTreeMap::new()), pod(&cluster));
+    let (restore, node) = (&pod["initContainers"][1], &pod["containers"][0]);
+    let start = json!(restore["args"].as_array().unwrap()[..5]);
+    assert_eq!(
+        start,
+        json!([
+            "restore",
+            "--if-empty",
+            "--from",
+            "s3://old/eu/monday",
+            "--config"
+        ])
+    );
+    assert!(restore["envFrom"] == node["envFrom"] && restore["readinessProbe"].is_null());
+    for (container, bucket) in [(restore, "old"), (node, "new")] {
+        let file = container["args"].as_array().unwrap().last().unwrap();
+        let (secret, key) = source_of(&pod, container, file.as_str().unwrap());
+        let secret = objects
+            .get(&tim_plan::action::ObjectId::new("Secret", secret))
+            .unwrap();
+        let text = STANDARD.decode(secret["data"][&key].as_str().unwrap()).unwrap();
+        let config: NodeConfig = toml::from_str(&String::from_utf8(text).unwrap()).unwrap();
+        assert_eq!(config.backup.s3.bucket, bucket);
+        let id_file = config.backup.s3.access_key_id_file.to_str().unwrap();
+        assert_eq!(
+            source_of(&pod, container, id_file),
+            (bucket.into(), "AWS_ACCESS_KEY_ID".into())
+        );
+    }
+}
+
+#[test]
+fn a_bad_bucket_is_reported_before_any_pod_changes() {
+    for (spec, expected) in [
+        (json!({"backup": {"s3": s3("a b")}}), "spec.backup.s3.bucket"),
+        (
+            json!({"restore": {"backupName": "a", "s3": s3("a b")}}),
+            "spec.restore.s3.bucket",
+        ),
+        (
+            json!({"backup": {"s3": s3("b")}, "config": {"inline": {"backup.directory": "/b"}}}),
+            "conflicts",
+        ),
+    ] {
+        let objects = desired(&Model::new(spec).cluster, "tim:1", &BTreeMap::new());
+        let problem = objects.problem().unwrap().to_string();
+        assert!(problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
+fn only_a_changed_bucket_or_backup_name_replaces_pods() {
+    let mut cluster = restoring().cluster;
+    let first = revision(&cluster);
+    cluster.spec.backup.as_mut().unwrap().schedule = Some("@daily".into());
+    assert_eq!(revision(&cluster), first);
+    cluster.spec.backup.as_mut().unwrap().s3.prefix = None;
+    let second = revision(&cluster);
+    cluster.spec.restore.as_mut().unwrap().backup_name = "tuesday".into();
+    assert!(second != first && revision(&cluster) != second);
+}
+
+#[test]
+fn a_restore_waits_for_its_key_and_is_never_repeated() {
+    let mut model = restoring();
+    for _ in 0..10 {
+        model.tick(usize::MAX);
+    }
+    assert!(model.storage_keys_made == 0 && model.workload.is_none());
+    let status = model.cluster.status.clone().unwrap();
+    assert!(
+        status
+            .phase_reason
+            .unwrap()
+            .starts_with("TIM-K146 create Secret chat-storage")
+    );
+    assert!(is_true(&status.conditions, "Restoring") && status.restored_from.is_none());
+    assert_eq!(pod(&model.cluster)["initContainers"][0]["name"], "restore");
+
+    let before = revision(&model.cluster);
+    model.secrets.present.insert(SecretKind::Storage);
+    let mut reusing = model.observed();
+    reusing.volumes.insert("chat-0".into(), Default::default());
+    let refused = plan(&reusing);
+    assert_eq!(
+        (refused.problems[0].cause().code, refused.actions.len()),
+        ("TIM-K148", 0)
+    );
+    model.settle();
+    model.edit(|spec| spec.replicas = 0);
+    model.settle();
+    let status = model.cluster.status.as_ref().unwrap();
+    assert_eq!(status.restored_from.as_deref(), Some("monday"));
+    assert!(pod(&model.cluster)["initContainers"].is_null());
+    assert_eq!(revision(&model.cluster), before);
+}
+
+#[test]
+fn a_long_restore_is_explained_and_then_stalls() {
+    let mut model = restoring();
+    model.secrets.present.insert(SecretKind::Storage);
+    model.settle();
+    let mut observed = model.observed();
+    observed.cluster.status = None;
+    let node = &mut observed.nodes[0];
+    (node.phase, node.ready, node.report) = (NodePhase::Pending, false, None);
+    let reason = "init container restore is still running".to_owned();
+    observed.kubernetes.pending.insert("chat-0".into(), reason);
+    for (minutes, is_stalled) in [(2, false), (60, true)] {
+        observed.now = observed.nodes[0].created + SignedDuration::from_mins(minutes);
+        let plan = plan(&observed);
+        assert_eq!(plan.problems[0].cause().code, "TIM-K147");
+        assert_eq!(is_true(&plan.status.conditions, "Stalled"), is_stalled);
+        assert_eq!((plan.actions.len(), plan.status.restored_from), (0, None));
+    }
+}
+
+#[test]
+fn the_key_of_a_backup_outlives_a_cluster_whose_volumes_are_deleted() {
+    for (backup, is_deleted) in [(Value::Null, true), (json!({"s3": s3("b")}), false)] {
+        let mut model =
+            Model::new(json!({"storage": {"retain": {"whenDeleted": "Delete"}}, "backup": backup}));
+        model.settle();
+        let mut observed = model.observed();
+        observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
+        (observed.workload, observed.nodes) = (None, Vec::new());
+        let actions = plan(&observed).actions;
+        assert_eq!(
+            actions.contains(&Action::DeleteSecret(SecretKind::Storage)),
+            is_deleted
+        );
+    }
+}

@@ -1,0 +1,241 @@
+//! The controller of TimBackups, and the backup metrics of clusters. [`tim_plan::backup`] makes every decision.
+
+use super::{DEBOUNCE, Scope, changed, on_failure};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::node_links::{NodeAddress, OperatorTrust};
+use crate::observe;
+use crate::secrets::ClusterSecrets;
+use futures::StreamExt as _;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use kube::runtime::controller::{Action, Config};
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::{Controller, watcher};
+use kube::{Resource as _, ResourceExt as _};
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_crds::{API_VERSION, TimBackup, TimBackupStatus, TimCluster, TimClusterStatus, labels};
+use tim_plan::backup::{self as planner, Call, Observed, ReadyNode, Request, Response, schedule};
+use tim_proto::control::v1::BackupRequest;
+use tim_telemetry::names::{self, Metric};
+use tokio_util::sync::CancellationToken;
+
+/// A node retries an unreachable bucket for about 20 s before it replies with the cause.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Reconciles TimBackups until `stop`.
+pub(super) fn run(
+    context: Arc<Context>,
+    scope: &Scope,
+    concurrency: u16,
+    stop: CancellationToken,
+) -> impl Future<Output = ()> + use<> {
+    Controller::new(scope.api::<TimBackup>(), watcher::Config::default())
+        .with_config(Config::default().debounce(DEBOUNCE).concurrency(concurrency))
+        .graceful_shutdown_on(stop.cancelled_owned())
+        .run(
+            |backup, context| Box::pin(reconcile(backup, context)),
+            on_failure,
+            context,
+        )
+        .for_each(|_| futures::future::ready(()))
+}
+
+/// Reconciles a cluster when one of its TimBackups changes, and exports the clusters' backup status as metrics.
+pub(super) fn watch(
+    controller: Controller<TimCluster>,
+    scope: &Scope,
+    context: &Arc<Context>,
+) -> Controller<TimCluster> {
+    export(&names::OPERATOR_BACKUP_HEALTHY, controller.store(), |status| {
+        let mut conditions = status.conditions.iter();
+        let healthy = conditions.find(|condition| condition.type_ == schedule::HEALTHY)?;
+        Some((healthy.status == "True").into())
+    });
+    export(
+        &names::OPERATOR_BACKUP_LAST_SUCCESS,
+        controller.store(),
+        |status| {
+            let time = status.backup.as_ref()?.last_successful_time.as_ref()?;
+            time.0.as_second().try_into().ok()
+        },
+    );
+    let context = Arc::clone(context);
+    controller.watches(
+        scope.api::<TimBackup>(),
+        watcher::Config::default(),
+        move |backup| {
+            let cluster = ObjectRef::new(&backup.spec.cluster_ref.name).within(&backup.namespace()?);
+            Some(changed(&context, cluster))
+        },
+    )
+}
+
+fn export(metric: &Metric, clusters: Store<TimCluster>, read: fn(&TimClusterStatus) -> Option<u64>) {
+    tim_telemetry::observe_u64(metric, move || {
+        let samples = clusters.state().into_iter().filter_map(|cluster| {
+            let value = read(cluster.status.as_ref()?)?;
+            let attributes = vec![
+                tim_telemetry::attribute(&names::K8S_NAMESPACE_NAME, cluster.namespace()?),
+                tim_telemetry::attribute(&names::CLUSTER_NAME, cluster.name_any()),
+            ];
+            Some((value, attributes))
+        });
+        samples.collect()
+    });
+}
+
+/// The ready nodes of a cluster.
+#[derive(Default)]
+struct Nodes {
+    trust: Option<OperatorTrust>,
+    ready: Vec<(ReadyNode, NodeAddress)>,
+}
+
+async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, Failure> {
+    if planner::is_settled(&backup) {
+        return Ok(Action::await_change());
+    }
+    let (namespace, name) = (
+        backup.namespace().unwrap_or_default(),
+        &backup.spec.cluster_ref.name,
+    );
+    let clusters = Api::<TimCluster>::namespaced(context.client.clone(), &namespace);
+    let cluster = clusters.get_opt(name).await;
+    let cluster = cluster.map_err(Failure::api(format!("read TimCluster {name}")))?;
+    let nodes = match &cluster {
+        Some(cluster) => Box::pin(nodes(&context, cluster)).await?,
+        None => Nodes::default(),
+    };
+    let observed = Observed {
+        now: Timestamp::now(),
+        backup: TimBackup::clone(&backup),
+        cluster,
+        nodes: nodes.ready.iter().map(|(node, _)| node.clone()).collect(),
+    };
+    let mut exchange = None;
+    if let Some(request) = planner::request(&observed) {
+        let response = Box::pin(call(&context, &nodes, &request)).await;
+        exchange = Some((request, response));
+    }
+    let plan = planner::plan(&observed, exchange);
+    let api = Api::<TimBackup>::namespaced(context.client.clone(), &namespace);
+    write_status(&context, &api, &backup, &plan.status).await?;
+    match &plan.then {
+        Some(planner::Action::Abort(request)) => {
+            if let Err(reason) = Box::pin(call(&context, &nodes, request)).await {
+                tracing::info!(
+                    namespace,
+                    backup = backup.name_any(),
+                    reason,
+                    "cannot abort a failed backup"
+                );
+            }
+        }
+        Some(planner::Action::DeleteObject) => delete(&context, &api, &backup).await?,
+        None => {}
+    }
+    context.failures.lock().remove(&backup.uid().unwrap_or_default());
+    Ok(plan.requeue.map_or_else(Action::await_change, Action::requeue))
+}
+
+async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure> {
+    let name = cluster.name_any();
+    let api = Api::<Pod>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    let pods = api.list(&observe::selector(&name)).await;
+    let pods = pods.map_err(Failure::api("list pods"))?;
+    let ready = pods.iter().filter_map(|pod| {
+        let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+        let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        tim_plan::names::ordinal(&name, &pod.name_any())?;
+        let node = ReadyNode {
+            name: pod.name_any(),
+            revision: pod.labels().get(labels::LABEL_REVISION)?.clone(),
+        };
+        (is_ready && pod.metadata.deletion_timestamp.is_none()).then_some((node, observe::address(pod)?))
+    });
+    let ready = ready.collect();
+    let trust = ClusterSecrets::read(context, cluster).await?.operator_trust();
+    Ok(Nodes { trust, ready })
+}
+
+async fn call(context: &Context, nodes: &Nodes, request: &Request) -> Response {
+    let node = nodes.ready.iter().find(|(node, _)| node.name == request.node);
+    let (Some(trust), Some((_, address))) = (&nodes.trust, node) else {
+        return Err("the operator has no certificate yet".to_owned());
+    };
+    let (method, name) = (request.call, request.backup_name.clone());
+    if method != Call::Status {
+        tracing::info!(cluster_id = trust.cluster_id, ?request, "applying action");
+    }
+    let links = &context.links;
+    let reply = links.call_within(CALL_TIMEOUT, trust, address, "call", |mut control| async move {
+        let request = BackupRequest { name };
+        let reply = match method {
+            Call::Start => control.start_backup(request).await,
+            Call::Status => control.backup_status(request).await,
+            Call::Delete => control.delete_backup(request).await,
+        };
+        reply.map_err(|status| match status.code() {
+            tonic::Code::Unimplemented => tonic::Status::unimplemented("its version cannot take backups"),
+            _ => status,
+        })
+    });
+    reply.await.map_err(|failure| match failure {
+        Failure::Node { reason, .. } => reason,
+        other => other.to_string(),
+    })
+}
+
+/// The resource version rejects a status that was planned from an outdated copy, which could fail a completed backup.
+async fn write_status(
+    context: &Context,
+    api: &Api<TimBackup>,
+    backup: &TimBackup,
+    status: &TimBackupStatus,
+) -> Result<(), Failure> {
+    let before = backup.status.as_ref();
+    if before == Some(status) {
+        return Ok(());
+    }
+    let name = backup.name_any();
+    let patch = Patch::Apply(json!({
+        "apiVersion": API_VERSION,
+        "kind": TimBackup::kind(&()),
+        "metadata": {"name": name, "resourceVersion": backup.resource_version()},
+        "status": status,
+    }));
+    context.api_writes.add(1, &[]);
+    let parameters = PatchParams::apply(labels::STATUS_MANAGER).force();
+    let written = api.patch_status(&name, &parameters, &patch).await.map(drop);
+    written.map_err(Failure::api(format!("write the status of TimBackup {name}")))?;
+    let conditions = before
+        .map(|status| status.conditions.as_slice())
+        .unwrap_or_default();
+    let reference = backup.object_ref(&());
+    context
+        .events
+        .conditions_changed(&reference, conditions, &status.conditions)
+        .await;
+    Ok(())
+}
+
+async fn delete(context: &Context, api: &Api<TimBackup>, backup: &TimBackup) -> Result<(), Failure> {
+    let parameters = DeleteParams {
+        preconditions: Some(Preconditions {
+            uid: backup.uid(),
+            resource_version: None,
+        }),
+        ..DeleteParams::default()
+    };
+    let name = backup.name_any();
+    context.api_writes.add(1, &[]);
+    match api.delete(&name, &parameters).await {
+        Ok(_) => Ok(()),
+        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+        Err(error) => Err(Failure::api(format!("delete TimBackup {name}"))(error)),
+    }
+}
