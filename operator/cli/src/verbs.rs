@@ -1,6 +1,7 @@
 //! The verbs, one module each.
 
 pub mod accounts;
+pub mod backup_kubernetes;
 pub mod completion;
 pub mod database;
 pub mod down;

@@ -1,5 +1,7 @@
 //! The clusters of one namespace on Kubernetes.
 
+mod backups;
+
 use super::admin_status::AdminStatus;
 use super::local::{condition_observation, repartition_observations};
 use super::{ClusterKeys, Request, Target};
