@@ -327,6 +327,15 @@ groups:
       description: Changes to TimClusters are not applied and certificates are not renewed. Running nodes are unaffected.
       runbook: docs/how-to/alerts.md#timoperatornoleader
 
+  - alert: TimBackupFailedOrOverdue
+    expr: min by (k8s_namespace_name, tim_cluster_name) (tim_operator_backup_healthy_ratio{job="tim-operator"}) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A backup has failed or is overdue.
+      description: The latest backup of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} failed, or a scheduled one is overdue.
+      runbook: docs/how-to/alerts.md#timbackupfailedoroverdue
+
   - alert: TimOperatorReconcileErrors
     expr: max by (namespace) (tim_operator_backoff_object_count{job="tim-operator"}) > 0
     for: 15m

@@ -531,6 +531,24 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimOperatorReconcileErrors", namespace="ops"}', value: 1}
 
+- name: a backup fails
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="a"}'
+    values: 1x15
+  - series: 'tim_operator_backup_healthy_ratio{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 1x4 0x10
+  - series: 'tim_operator_backup_healthy_ratio{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="ok"}'
+    values: 1x5 0x3 1x5
+  promql_expr_test:
+  - expr: &backup sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: *backup
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimBackupFailedOrOverdue", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+
 # Minutes 5 to 12: chat-1 drains for five minutes and restarts. Minutes 14 to 21: chat-0 does, and the leaders change.
 # Minutes 25 to 29: chat-1 is scaled in. Minutes 30 to 62: a split.
 - name: nothing fires during a rolling update, a scale-in and a split
