@@ -155,6 +155,15 @@ impl Chat {
         })
     }
 
+    /// Returns how many messages of each person have been acknowledged.
+    pub fn acknowledged(&self) -> Vec<usize> {
+        let count = |log: &Log| log.sent.iter().filter(|sent| sent.outcome.is_stored()).count();
+        self.people
+            .iter()
+            .map(|person| count(&person.log.lock()))
+            .collect()
+    }
+
     /// Waits until everybody has had another so many messages acknowledged and received as many.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ const LOG_LINES: &str = "2000";
 /// Events, and complaints of each pod, that the error shows.
 const EVENTS_SHOWN_MAX: usize = 40;
 const COMPLAINTS_SHOWN_MAX: usize = 12;
-const KINDS: &str = "pods,events,statefulsets,timclusters,timrepartitions,services,configmaps,persistentvolumeclaims,networkpolicies";
+const KINDS: &str = "pods,events,statefulsets,timclusters,timrepartitions,timbackups,services,configmaps,persistentvolumeclaims,networkpolicies";
 
 /// Writes objects and logs into a folder; gives its path.
 pub(super) async fn keep(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {

@@ -1,6 +1,7 @@
 //! TimClusters, each in a namespace of its own; several at once.
 
 mod autoscaling;
+mod backup;
 mod certificates;
 mod chatting;
 mod coexistence;
