@@ -638,6 +638,30 @@ pub static ADDRESS_LIKE_ACCOUNT: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The presence store in Redis is reset repeatedly.
+pub static REDIS_RESETS: Cause = Cause {
+    code: "TIM-N180",
+    name: "redis_resets",
+    reason: "RedisResets",
+    what: "The presence store in Redis is reset repeatedly.",
+    why: "Redis keeps losing its data or the connection: it is flushed, restarts or fails over.",
+    meaning: "After each reset, offline events are delayed and transient messages can be dropped for about 10 s. No stored message is lost.",
+    remedy: "find out what flushes, restarts or disconnects the server, or use the embedded presence store",
+    severity: Severity::Retried,
+};
+
+/// The Web Push subject has a reserved domain.
+pub static PUSH_SUBJECT_RESERVED: Cause = Cause {
+    code: "TIM-N181",
+    name: "push_subject_reserved",
+    reason: "PushSubjectReserved",
+    what: "The Web Push subject has a reserved domain.",
+    why: "Apple's push service refuses a contact address whose domain is not public.",
+    meaning: "Safari is likely to receive no notifications. Other browsers are not affected.",
+    remedy: "set push.web.subject to an address on a public domain",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -693,4 +717,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &DIRECTORY_UNAVAILABLE,
     &DIRECTORY_WITHOUT_PEERS,
     &ADDRESS_LIKE_ACCOUNT,
+    &REDIS_RESETS,
+    &PUSH_SUBJECT_RESERVED,
 ];

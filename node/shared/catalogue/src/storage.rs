@@ -278,6 +278,30 @@ pub static KEY_RING_INCOMPLETE: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// Commits are waiting on the database server.
+pub static COMMIT_STALLED: Cause = Cause {
+    code: "TIM-S124",
+    name: "commit_stalled",
+    reason: "CommitStalled",
+    what: "Commits are waiting on the database server.",
+    why: "A required synchronous standby is missing, or the disk has stalled.",
+    meaning: "Messages for its slots fail, and reads continue. Waiting commits count against storage.connections_max, and complete when the wait ends.",
+    remedy: "restore the standby or the disk, or change the server's synchronous replication settings; do not cancel the waiting sessions",
+    severity: Severity::Retried,
+};
+
+/// The database server is not supported.
+pub static UNSUPPORTED_SERVER: Cause = Cause {
+    code: "TIM-S125",
+    name: "unsupported_database_server",
+    reason: "UnsupportedDatabaseServer",
+    what: "The database server is not supported.",
+    why: "It speaks the protocol of PostgreSQL or MySQL, but its locks or isolation cannot protect a partition.",
+    meaning: "Nothing was changed. The database is not used.",
+    remedy: "use PostgreSQL, MySQL or MariaDB with a single writer, and add databases to grow",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -303,4 +327,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &DATABASE_IN_USE,
     &ATTACHMENT_STORE,
     &KEY_RING_INCOMPLETE,
+    &COMMIT_STALLED,
+    &UNSUPPORTED_SERVER,
 ];

@@ -294,6 +294,16 @@ pub static PUSH_NOTIFICATIONS: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.push.failing`
+pub static PUSH_FAILING: Metric = Metric {
+    name: "tim.push.failing",
+    unit: "{service}",
+    kind: MetricKind::Gauge,
+    description: "push services that refuse the node's credentials, or have failed for three accounts in a row",
+    attributes: &[&PUSH_PROVIDER],
+    stability: Stability::Development,
+};
+
 /// `tim.push.duration`
 pub static PUSH_DURATION: Metric = Metric {
     name: "tim.push.duration",
@@ -620,6 +630,26 @@ pub static ATTACHMENT_DELETED: Metric = Metric {
     unit: "{attachment}",
     kind: MetricKind::Counter,
     description: "attachments deleted with their message, and uploads that failed, expired or were cancelled",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.store.up`
+pub static ATTACHMENT_STORE_UP: Metric = Metric {
+    name: "tim.attachment.store.up",
+    unit: "1",
+    kind: MetricKind::Gauge,
+    description: "1 if the latest probe could write, read and delete a file in the attachment store, otherwise 0",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.store.errors`
+pub static ATTACHMENT_STORE_ERRORS: Metric = Metric {
+    name: "tim.attachment.store.errors",
+    unit: "{error}",
+    kind: MetricKind::Counter,
+    description: "uploads, downloads and deletions that failed at the attachment store",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -993,6 +1023,7 @@ pub static METRICS: &[&Metric] = &[
     &WEBHOOK_DURATION,
     &WEBHOOK_LAG,
     &PUSH_NOTIFICATIONS,
+    &PUSH_FAILING,
     &PUSH_DURATION,
     &PUSH_DELAY,
     &SESSION_ENDED,
@@ -1026,6 +1057,8 @@ pub static METRICS: &[&Metric] = &[
     &PARTITION_FENCE_REFUSED,
     &ATTACHMENT_IO,
     &ATTACHMENT_DELETED,
+    &ATTACHMENT_STORE_UP,
+    &ATTACHMENT_STORE_ERRORS,
     &RETENTION_REMOVED,
     &RETENTION_ENDED,
     &MIGRATION_PENDING,
