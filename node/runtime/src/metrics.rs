@@ -194,6 +194,17 @@ impl Metrics {
             .add(1, &[provider, attribute(&names::PUSH_OUTCOME, outcome)]);
     }
 
+    /// Exports a provider's counters as 0, so that the first failure shows as an increase.
+    pub fn push_provider(&self, provider: &'static str) {
+        for outcome in ["sent", "retry", "rejected"] {
+            let attributes = [
+                attribute(&names::PUSH_PROVIDER, provider),
+                attribute(&names::PUSH_OUTCOME, outcome),
+            ];
+            self.push_wakes.add(0, &attributes);
+        }
+    }
+
     /// Records the latency of a request to a push provider.
     pub fn push_request(&self, provider: &'static str, took: Duration) {
         self.push_duration

@@ -4,6 +4,7 @@
 
 mod download;
 mod foreign;
+mod health;
 mod permits;
 mod records;
 pub mod sweep;
@@ -25,7 +26,7 @@ use tim_core::id::MessageKey;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
 use tim_telemetry::{Counter, counter, names};
-use tokio::sync::OnceCell;
+use tokio::sync::{Notify, OnceCell};
 
 /// The object store, and this node's transfers.
 #[derive(Debug)]
@@ -37,6 +38,9 @@ pub struct Attachments {
     log: LogLimit,
     transferred: Counter,
     deleted: Counter,
+    errors: Counter,
+    /// Makes the health check probe the store early.
+    failed: Notify,
 }
 
 impl Attachments {
@@ -49,6 +53,8 @@ impl Attachments {
             log: LogLimit::default(),
             transferred: counter(&names::ATTACHMENT_IO),
             deleted: counter(&names::ATTACHMENT_DELETED),
+            errors: counter(&names::ATTACHMENT_STORE_ERRORS),
+            failed: Notify::new(),
             runtime,
         }
     }
@@ -74,6 +80,8 @@ impl Attachments {
     /// Logs the details, which name hosts and paths, and returns an error for the client.
     fn store_failed(&self, error: &tim_blobs::Error) -> Error {
         self.log.warn(&report(error));
+        self.errors.add(1, &[]);
+        self.failed.notify_one();
         let detail = "the attachment store has failed: try again later";
         Error::Unavailable(&storage::ATTACHMENT_STORE, detail.to_owned())
     }

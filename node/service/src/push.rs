@@ -4,13 +4,16 @@
 //! [`tim_core::push`].
 
 mod checker;
+mod health;
 mod obsolete;
 mod positions;
 mod sender;
 
+use health::Health;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_core::push::Provider;
@@ -18,6 +21,7 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
 use tim_push::{Providers, Refusal, SetupError};
 use tim_store::Database;
+use tim_telemetry::{attribute, names, observe_u64};
 use tim_wire::extension::TimPush;
 use tokio::sync::Semaphore;
 
@@ -38,16 +42,25 @@ struct ProviderLimits {
     requests: Semaphore,
     failures: LogLimit,
     rejections: LogLimit,
+    health: Arc<Health>,
 }
 
 impl Push {
     /// Reads the providers' credentials.
     pub fn new(runtime: Arc<Runtime>) -> Result<Self, SetupError> {
         let providers = Providers::new(&runtime.config.push)?;
+        if runtime.config.push.web.has_reserved_subject() {
+            let report = Report::new(
+                &causes::PUSH_SUBJECT_RESERVED,
+                "push.web.subject has a reserved domain",
+            );
+            tracing::warn!(code = report.cause().code, "{report}");
+        }
         let limits = || ProviderLimits {
             requests: Semaphore::new(runtime.config.push.requests_max as usize),
             failures: LogLimit::default(),
             rejections: LogLimit::default(),
+            health: Arc::new(Health::new(Arc::clone(&runtime.board))),
         };
         let configured = providers.names().into_iter().filter_map(Provider::named);
         Ok(Self {
@@ -80,6 +93,20 @@ impl Push {
                 .enables(Feature::Privacy)
     }
 
+    fn export_metrics(&self) {
+        let mut providers = Vec::new();
+        for (provider, limits) in &self.limits {
+            self.runtime.metrics.push_provider(provider.name());
+            providers.push((provider.name(), Arc::clone(&limits.health)));
+        }
+        observe_u64(&names::PUSH_FAILING, move || {
+            let values = providers
+                .iter()
+                .map(|(name, health)| (health.failing(), vec![attribute(&names::PUSH_PROVIDER, *name)]));
+            values.collect()
+        });
+    }
+
     /// Returns a database if this node is to serve its queues now.
     fn served(&self, name: &DatabaseName) -> Option<Database> {
         let databases = &self.runtime.databases;
@@ -96,8 +123,12 @@ pub async fn run(push: Arc<Push>) {
     if push.limits.is_empty() {
         return std::future::pending().await;
     }
+    push.export_metrics();
     let mut started = BTreeSet::new();
     loop {
+        for limits in push.limits.values() {
+            limits.health.expire(tokio::time::Instant::now());
+        }
         // Databases may be added while the node runs.
         for name in push.runtime.databases.migrated() {
             if started.insert(name.clone()) {

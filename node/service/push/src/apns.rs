@@ -9,6 +9,7 @@ use hyper::Request;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use parking_lot::Mutex;
 use serde_json::json;
+use tim_http::Versions;
 
 /// APNs refuses tokens that are older than 60 minutes or replaced within 20.
 const TOKEN_REUSE_SECONDS: i64 = 40 * 60;
@@ -40,7 +41,7 @@ impl Apns {
         let payload = json!({"aps": {"alert": alert, "sound": "default", "mutable-content": 1}});
         Ok(Self {
             config: config.clone(),
-            client: transport.trusted(true),
+            client: transport.trusted(Versions::Http2)?,
             key: p256_key("push.apns.key_file", &config.key_file)?.0,
             payload: payload.to_string().into(),
             token: Mutex::default(),
@@ -77,6 +78,7 @@ impl Apns {
             (400, "IdleTimeout") => Err(Failure::brief(response.cause(reason))),
             (429, _) => Err(response.transient(60, reason)),
             (500..=599, _) => Err(response.transient(15 * 60, reason)),
+            (403, _) | (400, "BadTopic" | "TopicDisallowed") => Err(response.denied(reason)),
             _ => Err(response.permanent(reason)),
         }
     }

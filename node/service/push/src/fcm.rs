@@ -9,6 +9,7 @@ use crate::{COLLAPSE_KEY, Refusal, TTL_SECONDS};
 use hyper::Request;
 use oauth::{AccessTokens, ServiceAccount};
 use serde_json::{Value, json};
+use tim_http::Versions;
 
 const ADDRESS_BYTES_MAX: usize = 2_048;
 /// The length of a Firebase installation ID. Registration tokens are much longer.
@@ -40,7 +41,7 @@ impl Fcm {
         let origin = config.url.trim_end_matches('/');
         Ok(Self {
             url: format!("{origin}/v1/projects/{project}/messages:send"),
-            client: transport.trusted(false),
+            client: transport.trusted(Versions::Any)?,
             tokens: AccessTokens::new(config.service_account_file.clone()),
         })
     }
@@ -60,12 +61,14 @@ impl Fcm {
             (200..=299, _) => Ok(()),
             // Any other 404 concerns the project or the URL, and must not delete registrations.
             (404, "UNREGISTERED") => Err(Failure::Gone),
+            (400, "INVALID_ARGUMENT") if blames_address(&response.body["error"]) => Err(Failure::Gone),
             (401, _) if reason != "THIRD_PARTY_AUTH_ERROR" => {
                 self.tokens.discard(&token).await;
                 Err(Failure::brief(response.cause(reason)))
             }
             (429, _) => Err(response.transient(60, reason)),
             (500..=599, _) => Err(response.transient(10, reason)),
+            (403 | 404, _) if reason != "SENDER_ID_MISMATCH" => Err(response.denied(reason)),
             _ => Err(response.permanent(reason)),
         }
     }
@@ -79,6 +82,23 @@ fn message(address: &str) -> Value {
         "data": {"tim": "wake"},
         "android": {"collapseKey": COLLAPSE_KEY, "priority": "HIGH", "ttl": format!("{TTL_SECONDS}s")},
     }})
+}
+
+/// Whether an `INVALID_ARGUMENT` error concerns the address. If FCM ever refuses the payload, it names that field, and
+/// registrations must survive.
+fn blames_address(error: &Value) -> bool {
+    let details = || error["details"].as_array().into_iter().flatten();
+    let violations = details().filter_map(|detail| detail["fieldViolations"].as_array());
+    let fields: Vec<&Value> = violations
+        .flatten()
+        .map(|violation| &violation["field"])
+        .collect();
+    match fields.is_empty() {
+        true => details().any(|detail| detail["errorCode"].is_string()),
+        false => fields
+            .iter()
+            .all(|field| matches!(field.as_str(), Some("message.token" | "message.fid"))),
+    }
 }
 
 /// Returns FCM's own error code if there is one, and otherwise the generic status.

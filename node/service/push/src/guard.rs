@@ -1,12 +1,12 @@
 //! Protection against server-side request forgery (SSRF) through URLs that users supply.
 //!
-//! Check the URL with a [`Policy`]. Unless the target is exempt, connect through a [`Resolver`]. Follow no redirects.
+//! Check the URL with a [`Policy`]. Unless the target is exempt, connect through the `Resolver`. Follow no redirects.
 
 mod address;
 mod resolver;
 
 pub use address::is_global;
-pub use resolver::Resolver;
+pub(crate) use resolver::Resolver;
 
 use hyper::Uri;
 
@@ -55,6 +55,8 @@ pub struct Target {
     pub uri: Uri,
     /// Scheme, host and any non-default port, in lower case.
     pub origin: String,
+    /// The allowed domain or exempt origin that matched. Unlike the host, users cannot choose it.
+    pub service: String,
     /// Whether the origin is exempt, and may therefore resolve to any address.
     pub is_exempt: bool,
 }
@@ -87,24 +89,25 @@ impl Policy {
             return Err(Forbidden::Userinfo);
         }
         let is_exempt = self.exempt_origins.contains(&origin);
-        if !is_exempt && !self.allows(https_domain(&origin)?) {
-            return Err(Forbidden::Host);
-        }
+        let service = match is_exempt {
+            true => origin.as_str(),
+            false => self.entry_for(https_domain(&origin)?).ok_or(Forbidden::Host)?,
+        };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let uri = format!("{origin}{}{query}", uri.path()).parse();
         Ok(Target {
             uri: uri.map_err(|_| Forbidden::Malformed)?,
+            service: service.to_owned(),
             origin,
             is_exempt,
         })
     }
 
-    fn allows(&self, domain: &str) -> bool {
-        let mut prefixes = self
-            .hosts
-            .iter()
-            .filter_map(|host| domain.strip_suffix(host.as_str()));
-        prefixes.any(|prefix| prefix.is_empty() || prefix.ends_with('.'))
+    fn entry_for(&self, domain: &str) -> Option<&str> {
+        self.hosts.iter().map(String::as_str).find(|host| {
+            let prefix = domain.strip_suffix(*host);
+            prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'))
+        })
     }
 }
 
@@ -168,6 +171,14 @@ mod tests {
             assert_eq!(target.uri.to_string(), normalised);
             assert!(normalised.starts_with(&format!("{}/", target.origin)));
             assert_eq!(target.is_exempt, is_exempt, "{url}");
+            assert_eq!(
+                target.service,
+                if is_exempt {
+                    target.origin.as_str()
+                } else {
+                    "push.test"
+                }
+            );
         }
     }
 

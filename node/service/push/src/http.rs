@@ -1,145 +1,125 @@
 //! HTTP clients with limits on time and response size. They follow no redirects.
 
 use crate::credentials::{SetupError, read};
-use crate::guard::Forbidden;
+use crate::guard::{Forbidden, Resolver};
 use crate::outcome::Failure;
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::header::{RETRY_AFTER, USER_AGENT};
+use hyper::header::RETRY_AFTER;
 use hyper::http::request;
-use hyper_rustls::{ConfigBuilderExt as _, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::dns::GaiResolver;
-use hyper_util::client::legacy::connect::{Connect, HttpConnector};
-use hyper_util::client::legacy::{self, ResponseFuture};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use jiff::Timestamp;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject as _;
 use serde_json::Value;
-use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_http::{Options, Proxies, Roots, Versions};
 use tokio::time::{Instant, timeout_at};
 
 const RESPONSE_BYTES_MAX: usize = 4_096;
 const REASON_BYTES_MAX: usize = 64;
 /// Apple asks providers to keep connections open.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Without pings, requests would keep timing out on an HTTP/2 connection that a firewall has dropped.
-const PING_INTERVAL: Duration = Duration::from_secs(30);
-const PING_TIMEOUT: Duration = Duration::from_secs(5);
-const AGENT: &str = concat!("tim-node/", env!("CARGO_PKG_VERSION"));
 
 /// The settings that all clients share.
 pub(crate) struct Transport {
-    tls: ClientConfig,
+    options: Options,
     timeout: Duration,
-    idle_connections_max: usize,
+    ca_file: PathBuf,
 }
 
 impl Transport {
-    pub(crate) fn new(config: &tim_config::Push) -> Result<Self, SetupError> {
-        let tls = tls(&config.ca_file);
-        Ok(Self {
-            tls: tls.map_err(|reason| SetupError::new("push.ca_file", &config.ca_file, reason))?,
-            timeout: Duration::from_millis(config.timeout_millis),
+    pub(crate) fn new(config: &tim_config::Push, proxies: Proxies) -> Result<Self, SetupError> {
+        let (ca_file, timeout) = (
+            config.ca_file.clone(),
+            Duration::from_millis(config.timeout_millis),
+        );
+        let roots = roots(&ca_file).map_err(|reason| SetupError::new("push.ca_file", &ca_file, reason))?;
+        let options = Options {
+            versions: Versions::Any,
+            idle_timeout: IDLE_TIMEOUT,
             idle_connections_max: config.requests_max as usize,
+            // The request's own timeout expires first, and has the clearer message.
+            ..Options::new(proxies, roots, 2 * timeout)
+        };
+        Ok(Self {
+            options,
+            timeout,
+            ca_file,
         })
     }
 
-    /// Returns a client for URLs from the configuration, which may resolve to any address.
-    pub(crate) fn trusted(&self, http2_only: bool) -> Client {
-        self.client(GaiResolver::new(), http2_only)
+    pub(crate) fn proxies(&self) -> &Proxies {
+        &self.options.proxies
     }
 
-    pub(crate) fn client<R>(&self, resolver: R, http2_only: bool) -> Client
-    where
-        hyper_rustls::HttpsConnector<HttpConnector<R>>: Connect + Clone + Send + Sync + 'static,
-    {
-        let mut tcp = HttpConnector::new_with_resolver(resolver);
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(self.timeout));
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(self.tls.clone())
-            .https_or_http()
-            .enable_all_versions()
-            .wrap_connector(tcp);
-        let client = legacy::Client::builder(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(self.idle_connections_max)
-            .http2_only(http2_only)
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .http2_keep_alive_timeout(PING_TIMEOUT)
-            .build(connector);
-        Client {
-            request: Box::new(move |request| client.request(request)),
+    /// Returns a client that uses the proxies and connects to any address.
+    pub(crate) fn trusted(&self, versions: Versions) -> Result<Client, SetupError> {
+        self.client(Options {
+            versions,
+            ..self.options.clone()
+        })
+    }
+
+    /// Returns a client that connects directly, and only to the addresses that `resolver` permits.
+    pub(crate) fn guarded(&self, resolver: Resolver) -> Result<Client, SetupError> {
+        self.client(Options {
+            proxies: Proxies::default(),
+            resolver: Some(Arc::new(resolver)),
+            ..self.options.clone()
+        })
+    }
+
+    fn client(&self, options: Options) -> Result<Client, SetupError> {
+        let inner = tim_http::Client::new(options);
+        Ok(Client {
+            inner: inner.map_err(|error| SetupError::new("push.ca_file", &self.ca_file, error.reason()))?,
             timeout: self.timeout,
-        }
+        })
     }
 }
 
-fn tls(ca_file: &Path) -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| error.to_string())?;
+fn roots(ca_file: &Path) -> Result<Roots, String> {
     if ca_file.as_os_str().is_empty() {
-        let builder = builder.with_native_roots();
-        let builder =
-            builder.map_err(|_| "the system has no CA certificates; install them or set this key")?;
-        return Ok(builder.with_no_client_auth());
+        let roots = Some(Roots::system()).filter(|roots| !roots.is_empty());
+        return roots
+            .ok_or_else(|| "the system has no CA certificates; install them or set this key".to_owned());
     }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&read(ca_file)?).flatten());
-    match roots.is_empty() {
-        true => Err("expected CA certificates in PEM format".to_owned()),
-        false => Ok(builder.with_root_certificates(roots).with_no_client_auth()),
-    }
+    Roots::from_pem(&read(ca_file)?).ok_or_else(|| "expected CA certificates in PEM format".to_owned())
 }
-
-type Request = hyper::Request<Full<Bytes>>;
 
 /// A connection pool.
 pub(crate) struct Client {
-    /// Hides the resolver's type.
-    request: Box<dyn Fn(Request) -> ResponseFuture + Send + Sync>,
+    inner: tim_http::Client,
     timeout: Duration,
 }
 
 impl Client {
     pub(crate) async fn send(&self, head: request::Builder, body: Bytes) -> Result<Response, Failure> {
-        let request = head.header(USER_AGENT, AGENT).body(Full::new(body));
+        let request = head.body(body);
         let request = request.map_err(|error| Failure::Permanent(format!("invalid request: {error}")))?;
         let deadline = Instant::now() + self.timeout;
-        let Ok(response) = timeout_at(deadline, (self.request)(request)).await else {
+        let Ok(response) = timeout_at(deadline, Box::pin(self.inner.send(request))).await else {
             let millis = self.timeout.as_millis();
             return Err(Failure::brief(format!("no response within {millis} ms")));
         };
-        let (head, body) = response.map_err(|error| failure(&error))?.into_parts();
+        let response = response.map_err(|error| failure(&error))?;
+        let status = response.status().as_u16();
+        let header = response.headers().get(RETRY_AFTER);
+        let retry_after = header.and_then(|value| retry_after(value.to_str().ok()?, Timestamp::now()));
         // The status counts even if the body is late, too large or not JSON.
-        let body = timeout_at(deadline, Limited::new(body, RESPONSE_BYTES_MAX).collect()).await;
-        let body = body.ok().and_then(Result::ok).unwrap_or_default().to_bytes();
-        let header = head
-            .headers
-            .get(RETRY_AFTER)
-            .and_then(|value| value.to_str().ok());
+        let body = timeout_at(deadline, tim_http::body(response, RESPONSE_BYTES_MAX)).await;
+        let body = body.ok().and_then(Result::ok).unwrap_or_default();
         Ok(Response {
-            status: head.status.as_u16(),
-            retry_after: header.and_then(|value| retry_after(value, Timestamp::now())),
+            status,
+            retry_after,
             body: serde_json::from_slice(&body).unwrap_or_default(),
         })
     }
 }
 
-fn failure(error: &(dyn Error + 'static)) -> Failure {
-    let chain = || std::iter::successors(Some(error), |&error| error.source());
-    match chain().find_map(|error| error.downcast_ref::<Forbidden>()) {
+pub(crate) fn failure(error: &tim_http::Error) -> Failure {
+    match error.chain().find_map(|error| error.downcast_ref::<Forbidden>()) {
         Some(forbidden) => Failure::Permanent(forbidden.to_string()),
-        None => Failure::brief(chain().map(ToString::to_string).collect::<Vec<_>>().join(": ")),
+        None => Failure::brief(error.reason()),
     }
 }
 
@@ -184,6 +164,10 @@ impl Response {
 
     pub(crate) fn permanent(&self, reason: &str) -> Failure {
         Failure::Permanent(self.cause(reason))
+    }
+
+    pub(crate) fn denied(&self, reason: &str) -> Failure {
+        Failure::Denied(self.cause(reason))
     }
 }
 

@@ -55,7 +55,7 @@ impl Providers {
         if !config.is_enabled() {
             return Ok(providers);
         }
-        let transport = Transport::new(config)?;
+        let transport = Transport::new(config, tim_http::Proxies::from_env())?;
         if config.web.is_enabled() {
             providers.web = Some(Web::new(&config.web, &transport, guard::Resolver::system())?);
         }
@@ -95,6 +95,19 @@ impl Providers {
             ("apns", Self { apns: Some(_), .. }) => apns::validate(address),
             ("fcm", Self { fcm: Some(_), .. }) => fcm::validate(address),
             _ => Err(Refusal::NotConfigured),
+        }
+    }
+
+    /// Returns the entry of `push.web.hosts` or `push.web.exempt_origins` that a Web Push address belongs to, and
+    /// otherwise the provider's name. Returns `None` for an address that is not allowed.
+    #[must_use]
+    pub fn service(&self, provider: &str, address: &str) -> Option<String> {
+        match (provider, &self.web) {
+            ("web", Some(web)) => web.target(address).ok().map(|target| target.service),
+            _ => self
+                .validate(provider, address)
+                .ok()
+                .map(|()| provider.to_owned()),
         }
     }
 

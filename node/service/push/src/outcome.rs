@@ -27,17 +27,22 @@ pub enum Outcome {
         /// The response or error.
         cause: String,
     },
+    /// Like [`Self::Rejected`], but the provider refuses the node's credentials or settings, so every device is affected.
+    Denied {
+        /// The response.
+        cause: String,
+    },
 }
 
 impl Outcome {
-    /// Returns the variant's name as a metric label.
+    /// Returns the metric label.
     #[must_use]
     pub fn label(&self) -> &'static str {
         match self {
             Self::Sent => "sent",
             Self::Gone => "gone",
             Self::Retry { .. } => "retry",
-            Self::Rejected { .. } => "rejected",
+            Self::Rejected { .. } | Self::Denied { .. } => "rejected",
         }
     }
 }
@@ -53,6 +58,7 @@ pub(crate) enum Failure {
         cause: String,
     },
     Permanent(String),
+    Denied(String),
 }
 
 impl Failure {
@@ -66,7 +72,7 @@ impl Failure {
 
     /// Prefixes the cause with the step that failed.
     pub(crate) fn context(mut self, step: &str) -> Self {
-        if let Self::Transient { cause, .. } | Self::Permanent(cause) = &mut self {
+        if let Self::Transient { cause, .. } | Self::Permanent(cause) | Self::Denied(cause) = &mut self {
             *cause = format!("{step}: {cause}");
         }
         self
@@ -76,6 +82,7 @@ impl Failure {
         match self {
             Self::Gone => Outcome::Gone,
             Self::Permanent(cause) => Outcome::Rejected { cause },
+            Self::Denied(cause) => Outcome::Denied { cause },
             Self::Transient {
                 backoff,
                 retry_after,

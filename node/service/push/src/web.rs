@@ -2,30 +2,38 @@
 
 use crate::credentials::{Cached, SetupError, p256_key, sign};
 use crate::guard::{Forbidden, Policy, Resolver, Target};
-use crate::http::{Client, Transport};
+use crate::http::{Client, Transport, failure};
 use crate::outcome::Failure;
 use crate::{COLLAPSE_KEY, Refusal, TTL_SECONDS};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use hyper::Request;
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
+use std::time::Duration;
+use tim_http::{Proxies, Versions};
 
 /// Half of the 24 hours that RFC 8292 allows, to tolerate clock skew.
 const TOKEN_LIFETIME_SECONDS: i64 = 12 * 3_600;
 const TOKEN_REUSE_SECONDS: i64 = 6 * 3_600;
-/// Users choose the subdomain, and each origin needs its own token.
-const TOKENS_MAX: usize = 1_024;
+/// Users choose the subdomain, and each origin needs its own token and lookup.
+const ORIGINS_MAX: usize = 1_024;
+/// Behind a proxy, the node may have no DNS server for public names, so it waits only briefly and caches the result.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+const LOOKUP_REUSE_SECONDS: i64 = 60;
 
 pub(crate) struct Web {
     policy: Policy,
     guarded: Client,
-    exempt: Client,
+    /// For exempt origins, and for requests through a proxy.
+    trusted: Client,
+    proxies: Proxies,
+    resolver: Resolver,
+    /// Whether a proxied host has a non-global address.
+    lookups: Mutex<HashMap<String, Cached<bool>>>,
     key: EncodingKey,
     public_key: String,
     subject: String,
@@ -34,19 +42,19 @@ pub(crate) struct Web {
 }
 
 impl Web {
-    pub(crate) fn new<R>(
+    pub(crate) fn new(
         config: &tim_config::WebPush,
         transport: &Transport,
-        resolver: Resolver<R>,
-    ) -> Result<Self, SetupError>
-    where
-        HttpsConnector<HttpConnector<Resolver<R>>>: Connect + Clone + Send + Sync + 'static,
-    {
+        resolver: Resolver,
+    ) -> Result<Self, SetupError> {
         let (key, public_key) = p256_key("push.web.key_file", &config.key_file)?;
         Ok(Self {
             policy: Policy::new(&config.hosts, &config.exempt_origins),
-            guarded: transport.client(resolver, false),
-            exempt: transport.trusted(false),
+            guarded: transport.guarded(resolver.clone())?,
+            trusted: transport.trusted(Versions::Any)?,
+            proxies: transport.proxies().clone(),
+            resolver,
+            lookups: Mutex::default(),
             key,
             public_key: BASE64_URL_SAFE_NO_PAD.encode(public_key),
             subject: config.subject.clone(),
@@ -67,24 +75,57 @@ impl Web {
 
     pub(crate) async fn send(&self, endpoint: &str, now: i64) -> Result<(), Failure> {
         let target = self.target(endpoint)?;
+        let client = self.client(&target, now).await?;
         let request = Request::post(target.uri)
             .header("authorization", self.authorization(&target.origin, now)?)
             .header("ttl", TTL_SECONDS)
             .header("topic", COLLAPSE_KEY)
             .header("urgency", "high")
             .header("content-length", 0);
-        let client = if target.is_exempt {
-            &self.exempt
-        } else {
-            &self.guarded
-        };
         let response = client.send(request, Bytes::new()).await?;
         let reason = response.body["reason"].as_str().unwrap_or_default();
         match response.status {
             200..=299 => Ok(()),
             404 | 410 => Err(Failure::Gone),
-            408 | 429 | 500..=599 => Err(response.transient(10, reason)),
+            // 406 is how Edge's service throttles.
+            406 | 408 | 429 | 500..=599 => Err(response.transient(10, reason)),
+            403 if reason == "BadJwtToken" => Err(response.denied(reason)),
             _ => Err(response.permanent(reason)),
+        }
+    }
+
+    /// A proxy resolves the host itself, so the guarded client's check would apply to the proxy. It runs here instead.
+    async fn client(&self, target: &Target, now: i64) -> Result<&Client, Failure> {
+        if target.is_exempt {
+            return Ok(&self.trusted);
+        }
+        if self
+            .proxies
+            .route(&target.uri)
+            .map_err(|error| failure(&error))?
+            .is_none()
+        {
+            return Ok(&self.guarded);
+        }
+        let host = target.uri.host().unwrap_or_default();
+        let cached = self
+            .lookups
+            .lock()
+            .get(host)
+            .and_then(|cached| cached.get(now).copied());
+        let is_forbidden = match cached {
+            Some(is_forbidden) => is_forbidden,
+            None => {
+                let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, self.resolver.forbids(host));
+                let is_forbidden = lookup.await.unwrap_or(false);
+                let cached = Cached::new(is_forbidden, now, LOOKUP_REUSE_SECONDS);
+                insert(&mut self.lookups.lock(), host, cached);
+                is_forbidden
+            }
+        };
+        match is_forbidden {
+            true => Err(Failure::Permanent(Forbidden::NonGlobalAddress.to_string())),
+            false => Ok(&self.trusted),
         }
     }
 
@@ -96,13 +137,18 @@ impl Web {
         let claims = json!({"aud": origin, "sub": self.subject, "exp": now + TOKEN_LIFETIME_SECONDS});
         let token = sign(&Header::new(Algorithm::ES256), &claims, &self.key)?;
         let header = format!("vapid t={token},k={}", self.public_key);
-        if tokens.len() >= TOKENS_MAX {
-            tokens.clear();
-        }
-        tokens.insert(
-            origin.to_owned(),
+        insert(
+            &mut tokens,
+            origin,
             Cached::new(header.clone(), now, TOKEN_REUSE_SECONDS),
         );
         Ok(header)
     }
+}
+
+fn insert<T>(cache: &mut HashMap<String, Cached<T>>, key: &str, value: Cached<T>) {
+    if cache.len() >= ORIGINS_MAX {
+        cache.clear();
+    }
+    cache.insert(key.to_owned(), value);
 }

@@ -5,7 +5,6 @@ use super::jwt::Identity;
 use super::{Accounts, Asker};
 use crate::error::Error;
 use crate::outgoing::Outgoing;
-use http_body_util::Full;
 use hyper::Request;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +80,7 @@ impl Callback {
     async fn answer(&self, auth: &TimAuth) -> Result<Option<u8>, String> {
         let request = Request::post(&self.url)
             .header("content-type", "application/json")
-            .body(Full::new(auth.encode_payload(Encoding::Json)));
+            .body(auth.encode_payload(Encoding::Json));
         let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
         let answer = self.outgoing.send(request).await?;
         if NO.contains(&answer.status().as_u16()) {

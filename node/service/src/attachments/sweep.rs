@@ -2,14 +2,13 @@
 //!
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
 
-use super::{Attachments, attachment_id, report};
+use super::{Attachments, attachment_id};
 use crate::chat::PAGE_MESSAGES_MAX;
 use crate::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Mid, Seq};
-use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::session::Envelope;
 use tim_node_runtime::{clock, random};
 use tim_store::attachment::{Attachment, AttachmentState, MessageState};
@@ -42,20 +41,6 @@ fn has_attachment(entry: &Entry) -> bool {
 }
 
 impl Attachments {
-    /// Reports a misconfigured store before the first upload fails, and until it works.
-    async fn check_store(&self) {
-        let (board, name) = (&self.runtime.board, format!("probe-{}", self.runtime.name));
-        while let Err(error) = async { self.open().await?.probe(&name).await }.await {
-            // The text of an S3 error varies, and each change would be logged.
-            self.log.warn(&report(&error));
-            let observed = "the attachment store is unusable; the node's log has the reason";
-            let summary = tim_catalogue::Report::new(&tim_catalogue::storage::ATTACHMENT_STORE, observed);
-            board.raise(Place::Attachments, Effect::Told, summary);
-            sleep(BACKOFF).await;
-        }
-        board.clear(&Place::Attachments);
-    }
-
     /// A data centre that is catching up may lack messages that still exist.
     fn may_scan(&self) -> bool {
         let data_centers = self.runtime.data_centers.as_ref();

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_core::id::DatabaseName;
+use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::{Change, Outcome, Provider, Registration};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
@@ -100,8 +100,10 @@ impl Sender {
                 self.outcomes.push((device, change));
             } else {
                 let push = Arc::clone(&self.push);
-                self.requests
-                    .spawn(async move { (device, Box::pin(send(&push, sent)).await) });
+                self.requests.spawn(async move {
+                    let change = Box::pin(send(&push, &device.account, sent)).await;
+                    (device, change)
+                });
             }
         }
         Ok(())
@@ -141,7 +143,7 @@ async fn needless(
 }
 
 /// Makes one request, and counts and logs its outcome.
-async fn send(push: &Push, sent: Registration) -> Change {
+async fn send(push: &Push, account: &AccountId, sent: Registration) -> Change {
     let (provider, limits) = (sent.provider.name(), push.limits.get(&sent.provider));
     let _permit = match limits {
         Some(limits) => limits.requests.acquire().await.ok(),
@@ -158,6 +160,9 @@ async fn send(push: &Push, sent: Registration) -> Change {
     let metrics = &push.runtime.metrics;
     metrics.push_wake(provider, response.label());
     metrics.push_request(provider, began.elapsed());
+    if let (Some(limits), Some(service)) = (limits, push.providers.service(provider, &sent.address)) {
+        limits.health.record(&service, account, &response, Instant::now());
+    }
     let outcome = match response {
         tim_push::Outcome::Sent => {
             let delay_ms = u64::try_from(clock::wall_ms() - since_ms).unwrap_or(0);
@@ -172,7 +177,7 @@ async fn send(push: &Push, sent: Registration) -> Change {
             }
             Outcome::Retry(i64::try_from(after.as_millis()).unwrap_or(i64::MAX))
         }
-        tim_push::Outcome::Rejected { cause } => {
+        tim_push::Outcome::Rejected { cause } | tim_push::Outcome::Denied { cause } => {
             let report = Report::new(&causes::PUSH_REJECTED, format!("{provider}: {cause}"));
             if let Some(limits) = limits {
                 limits.rejections.warn(&report);

@@ -3,7 +3,6 @@
 use crate::outgoing::Outgoing;
 use aws_lc_rs::hmac;
 use bytes::Bytes;
-use http_body_util::Full;
 use hyper::{Method, Request};
 use std::path::Path;
 use std::time::Duration;
@@ -49,12 +48,11 @@ impl Poster {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(url)
-            .header("content-type", "application/json")
-            .header("user-agent", concat!("tim-node/", env!("CARGO_PKG_VERSION")));
+            .header("content-type", "application/json");
         for (name, value) in headers {
             request = request.header(name, value);
         }
-        let request = request.body(Full::new(Bytes::from(body)));
+        let request = request.body(Bytes::from(body));
         let request =
             request.map_err(|error| Refusal::NoResponse(format!("cannot build the request: {error}")))?;
         let answer = self.0.send(request).await.map_err(Refusal::NoResponse)?;

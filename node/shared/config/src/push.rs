@@ -6,6 +6,19 @@ use crate::{LoadError, shown_address};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
+/// Top-level domains that do not exist in the public DNS.
+const RESERVED_DOMAINS: [&str; 9] = [
+    "corp",
+    "example",
+    "home",
+    "internal",
+    "invalid",
+    "lan",
+    "local",
+    "localhost",
+    "test",
+];
+
 /// Section `[push]`. Push is disabled unless a provider is configured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -98,6 +111,7 @@ impl Default for WebPush {
     fn default() -> Self {
         let hosts = [
             "fcm.googleapis.com",
+            "jmt17.google.com",
             "push.services.mozilla.com",
             "push.apple.com",
             "notify.windows.com",
@@ -161,6 +175,20 @@ impl WebPush {
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         !self.key_file.as_os_str().is_empty()
+    }
+
+    /// Whether Safari is allowed, but the subject's domain is reserved for local use, which Apple's service refuses.
+    #[must_use]
+    pub fn has_reserved_subject(&self) -> bool {
+        let host = match self.subject.strip_prefix("https://") {
+            Some(rest) => rest.split(['/', '?', ':']).next(),
+            None => self.subject.rsplit('@').next(),
+        };
+        let host = host.unwrap_or_default().to_ascii_lowercase();
+        let is_reserved = RESERVED_DOMAINS
+            .iter()
+            .any(|domain| host.rsplit('.').next() == Some(*domain));
+        is_reserved && self.hosts.iter().any(|host| host.ends_with("push.apple.com"))
     }
 
     fn validate(&self) -> Result<(), LoadError> {
@@ -277,6 +305,20 @@ mod tests {
         for text in [WEB, APNS, FCM] {
             let push = parse(text);
             assert!(push.is_enabled() && push.validate().is_ok(), "{text}");
+        }
+    }
+
+    #[test]
+    fn reserved_subjects_are_recognised_if_safari_is_allowed() {
+        for (subject, hosts, is_reserved) in [
+            ("mailto:admin@chat.LOCAL", "", true),
+            ("https://localhost:8443/contact", "", true),
+            ("mailto:admin@chat.local", "hosts = []", false),
+            ("mailto:test@local.org", "", false),
+            ("https://chat.org/a.test", "", false),
+        ] {
+            let push = parse(&format!("[web]\nsubject = '{subject}'\n{hosts}"));
+            assert_eq!(push.web.has_reserved_subject(), is_reserved, "{subject}");
         }
     }
 

@@ -3,11 +3,13 @@
 //! A file is written once, under a key of its own. The caller keeps that key and the size, and needs both to read the file.
 
 mod cipher;
+mod download;
 mod reader;
 mod s3;
 mod writer;
 
 pub use cipher::FileKey;
+pub use download::download;
 pub use s3::client as s3_client;
 pub use writer::Writer;
 
@@ -18,6 +20,8 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use std::io;
 use std::path::PathBuf;
+
+const PROBE_CONTENT: &str = "probe";
 
 /// Why a file could not be written, read or deleted.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +37,9 @@ pub enum Error {
     /// The configured source of S3 credentials lacks its environment variables.
     #[error("the configured source of S3 credentials needs {0} in the environment")]
     Environment(&'static str),
+    /// The HTTP client could not be set up.
+    #[error(transparent)]
+    Http(#[from] tim_http::Error),
     /// The store failed or refused the request.
     #[error(transparent)]
     Store(#[from] object_store::Error),
@@ -88,15 +95,19 @@ impl Blobs {
         })
     }
 
-    /// Writes and deletes an empty file.
+    /// Writes, reads and deletes a small file.
     ///
     /// # Errors
-    /// If the store is unreachable or refuses either request.
+    /// If the store is unreachable, refuses one of the requests or returns other content.
     pub async fn probe(&self, name: &str) -> Result<(), Error> {
-        self.store()
-            .put(&self.path(name), Vec::<u8>::new().into())
-            .await?;
-        self.delete(name, None).await
+        let (store, path) = (self.store(), self.path(name));
+        store.put(&path, PROBE_CONTENT.into()).await?;
+        let content = async { store.get(&path).await?.bytes().await }.await;
+        self.delete(name, None).await?;
+        match content? == PROBE_CONTENT {
+            true => Ok(()),
+            false => Err(Error::Damaged),
+        }
     }
 
     /// Deletes a file, and the remains of a [`Writer`] that was neither finished nor aborted. `multipart` is its

@@ -1,11 +1,10 @@
 //! Reads and decrypts a byte range of a file, one chunk at a time.
 
 use crate::cipher::{CHUNK_BYTES, Cipher, FileKey, TAG_BYTES};
-use crate::{Blobs, Error};
+use crate::{Backend, Blobs, Error, download};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::GetOptions;
 use std::ops::Range;
 
 impl Blobs {
@@ -26,16 +25,12 @@ impl Blobs {
         }
         let cipher = Cipher::new(key, size)?;
         let stored = cipher.stored_range(range.start / CHUNK_BYTES..range.end.div_ceil(CHUNK_BYTES));
-        let options = GetOptions {
-            range: Some(stored.into()),
-            ..GetOptions::default()
+        let stored = match &self.backend {
+            Backend::Directory(directory) => download(directory, self.path(name), Some(stored)).await?,
+            Backend::S3(s3) => download(s3, self.path(name), Some(stored)).await?,
         };
         let reader = Reader {
-            stored: self
-                .store()
-                .get_opts(&self.path(name), options)
-                .await?
-                .into_stream(),
+            stored,
             unused: Bytes::new(),
             cipher,
             range,

@@ -1,45 +1,44 @@
 //! The S3 client.
 
 mod credentials;
+mod http;
+#[cfg(test)]
+mod tests;
 
 use crate::Error;
+use http::Transport;
+use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
-use object_store::{Certificate, ClientOptions, RetryConfig};
-use std::path::Path;
 use std::time::Duration;
+use tim_http::{Proxies, Roots, Variables};
 
-/// The longest wait for a response, and for each piece of its body.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// A client is waiting, so requests are retried only briefly.
 const RETRIES_MAX: usize = 3;
-const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// Longer than the read timeout, so that a request on a dead connection is retried once.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Builds a client for the configured bucket, without connecting. The caller applies `config.prefix` to object names.
 ///
 /// # Errors
 /// If the CA file is unusable, or an environment variable that `config.credentials` needs is not set.
 pub fn client(config: &tim_config::S3) -> Result<AmazonS3, Error> {
-    let is_plain = config.endpoint.starts_with("http://");
-    let has_authorities = !config.ca_file.as_os_str().is_empty();
-    let mut options = ClientOptions::new()
-        .with_allow_http(is_plain)
-        .with_no_system_certificates(is_plain || has_authorities)
-        // A download lasts as long as its client takes.
-        .with_timeout_disabled()
-        .with_read_timeout(READ_TIMEOUT);
-    if has_authorities {
-        let authorities = Certificate::from_pem_bundle(read(&config.ca_file)?.as_bytes());
-        let authorities = authorities.ok().filter(|found| !found.is_empty());
-        for authority in authorities.ok_or_else(|| Error::file(&config.ca_file, "no PEM certificate"))? {
-            options = options.with_root_certificate(authority);
+    client_with(config, &|name| std::env::var(name).ok())
+}
+
+fn client_with(config: &tim_config::S3, variables: Variables<'_>) -> Result<AmazonS3, Error> {
+    let roots = match &config.ca_file {
+        file if file.as_os_str().is_empty() => Roots::system(),
+        file => {
+            let pem = tim_config::text::read(file).map_err(|error| Error::file(file, error))?;
+            Roots::from_pem(pem.as_bytes()).ok_or_else(|| Error::file(file, "no PEM certificate"))?
         }
-    }
+    };
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
         .with_region(&config.region)
-        .with_credentials(credentials::provider(config, &|name| std::env::var(name).ok())?)
+        .with_credentials(credentials::provider(config, variables)?)
         .with_virtual_hosted_style_request(config.virtual_hosted_style)
-        .with_client_options(options)
+        .with_http_connector(Transport::new(Proxies::from_variables(variables), roots)?)
         // Some S3-compatible servers lack DeleteObjects.
         .with_disable_bulk_delete(true)
         .with_retry(RetryConfig {
@@ -51,8 +50,4 @@ pub fn client(config: &tim_config::S3) -> Result<AmazonS3, Error> {
         builder = builder.with_endpoint(url);
     }
     Ok(builder.build()?)
-}
-
-fn read(path: &Path) -> Result<String, Error> {
-    tim_config::text::read(path).map_err(|error| Error::file(path, error))
 }

@@ -382,3 +382,25 @@ async fn no_more_events_wait_than_are_allowed_and_the_newest_are_kept() {
         "the oldest go first"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn webhooks_follow_the_proxy_variable() {
+    let proxy = Receiver::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    let secret = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&secret, "only the two of us know").unwrap();
+    cluster.extra = format!("[webhooks]\nurl = \"http://hooks.test/hook\"\nsecret_file = {secret:?}");
+    let mut command = std::process::Command::new(crate::support::node_binary());
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[0].directory.join("node.toml"));
+    command
+        .env("HTTP_PROXY", format!("127.0.0.1:{}", proxy.port))
+        .env("NO_PROXY", "other.test");
+    cluster.spawn_as(0, command);
+    cluster.ready(0).await;
+    cluster.register(0, "alice").await;
+    let _alice = cluster.login(0, "alice").await;
+    proxy.until("an event", |proxy| !proxy.events().is_empty()).await;
+    assert_eq!(proxy.requests("/hook")[0].headers["host"], "hooks.test");
+}

@@ -402,6 +402,47 @@ fn anonymous_kib(pid: u32) -> u64 {
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
+#[tokio::test(start_paused = true)]
+async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    let directory = cluster.directory.path().join("files");
+    cluster.attachments = format!("directory = {directory:?}");
+    cluster.run_all().await;
+    let until_metric = async |line: &str| {
+        let has_line = |_, body: &str| body.lines().any(|other| other == line);
+        cluster.until(0, "/metrics", line, has_line).await;
+    };
+    until_metric("tim_attachment_store_up_ratio 1").await;
+    std::fs::remove_dir_all(&directory).unwrap();
+    std::fs::write(&directory, "not a directory").unwrap();
+
+    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let mut alice = cluster.login(0, "alice").await;
+    let upload = reserve(&mut alice, &id, 1).await;
+    let mut socket = begin_put(port, &upload.path, "Content-Length: 1").await;
+    socket.write_all(b"x").await.unwrap();
+    assert!(response(socket).await.starts_with("HTTP/1.1 503"));
+    until_metric("tim_attachment_store_up_ratio 0").await;
+    cluster
+        .until(0, "/status", "reporting the store", |_, status: &str| {
+            status.contains("TIM-S122")
+        })
+        .await;
+    let has_counted = |_, body: &str| {
+        let mut counts = body
+            .lines()
+            .filter_map(|line| line.strip_prefix("tim_attachment_store_errors_total "));
+        counts.any(|count| count != "0")
+    };
+    cluster
+        .until(0, "/metrics", "counting the error", has_counted)
+        .await;
+
+    std::fs::remove_file(&directory).unwrap();
+    std::fs::create_dir(&directory).unwrap();
+    until_metric("tim_attachment_store_up_ratio 1").await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let s3 = Seaweed::start().unwrap();

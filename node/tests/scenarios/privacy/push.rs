@@ -232,6 +232,33 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     assert!(log.contains("push_rejected") && !log.contains(&receiver.endpoint("phone")));
 }
 
+#[tokio::test(start_paused = true)]
+async fn refused_credentials_show_in_the_status_and_the_metrics() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.extra = config(&receiver, 0);
+    cluster.run_all().await;
+    let (_, bob_id) = cluster.friends("alice", "bob").await;
+    let mut alice = caught_up(&cluster, "alice", "sender").await;
+    for (status, failing) in [(403, 1), (200, 0)] {
+        let mut phone = caught_up(&cluster, "bob", "phone").await;
+        phone.call(registration("apns", "00ff")).await;
+        phone.close().await;
+        receiver.respond("00ff", status, r#"{"reason": "InvalidProviderToken"}"#);
+        send(&mut alice, &bob_id, 1).await;
+        let line = format!("tim_push_failing{{tim_push_provider=\"apns\"}} {failing}");
+        cluster
+            .until(0, "/metrics", &line, |_, body: &str| body.contains(&line))
+            .await;
+        let fits = |_, body: &str| {
+            (body.contains("TIM-N174") && body.contains("InvalidProviderToken")) == (failing == 1)
+        };
+        cluster
+            .until(0, "/status", "reporting the provider's state", fits)
+            .await;
+    }
+}
+
 async fn revoke(client: &mut Raw, to: &str, mid: Option<i64>) {
     let revoke = TimMessage {
         mid,

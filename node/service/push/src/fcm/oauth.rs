@@ -128,7 +128,7 @@ impl AccessTokens {
             (200, Some(token)) => Ok((token.to_owned(), lifetime.clamp(0, LIFETIME_SECONDS_MAX))),
             (200, None) => Err(Failure::brief("the response has no access_token".to_owned())),
             (408 | 429 | 500..=599, _) => Err(response.transient(10, reason)),
-            _ => Err(response.permanent(reason)),
+            _ => Err(response.denied(reason)),
         }
     }
 }

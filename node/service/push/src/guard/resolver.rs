@@ -1,67 +1,58 @@
 //! Name resolution that refuses non-global addresses.
 
 use super::{Forbidden, is_global};
-use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::task::{Context, Poll};
-use tower::{BoxError, Service};
+use std::sync::Arc;
+use tim_http::dns::{Addrs, Name, Resolve, Resolving};
 
-/// A resolver for hyper's `HttpConnector`. It fails with [`Forbidden::NonGlobalAddress`] if any address of a name is
-/// not global.
+type Lookup = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
+
+/// A resolver that fails with [`Forbidden::NonGlobalAddress`] if any address of a name is not global.
 ///
-/// The connector resolves once per connection and dials the returned addresses, so DNS rebinding cannot bypass the
+/// The client resolves once per direct connection and dials the returned addresses, so DNS rebinding cannot bypass the
 /// check. It skips the resolver for IP literals, which [`Policy`](super::Policy) refuses.
-#[derive(Debug, Clone)]
-pub struct Resolver<R = GaiResolver> {
-    lookup: R,
-    permits: fn(IpAddr) -> bool,
+#[derive(Clone)]
+pub(crate) struct Resolver {
+    pub(crate) lookup: Arc<dyn Fn(String) -> Lookup + Send + Sync>,
+    /// Tests replace it, so that a loopback server can act as a public one.
+    pub(crate) permits: fn(IpAddr) -> bool,
 }
 
 impl Resolver {
     /// Uses the operating system's resolver.
-    #[must_use]
-    pub fn system() -> Self {
-        Self::new(GaiResolver::new())
-    }
-}
-
-impl<R> Resolver<R> {
-    /// Checks the addresses that `lookup` returns.
-    pub fn new(lookup: R) -> Self {
+    pub(crate) fn system() -> Self {
         Self {
-            lookup,
+            lookup: Arc::new(|name: String| -> Lookup {
+                Box::pin(async move { Ok(tokio::net::lookup_host((name, 0_u16)).await?.collect()) })
+            }),
             permits: is_global,
         }
     }
 
-    /// Replaces the address rule, so that a loopback server can act as a public one.
-    #[cfg(test)]
-    pub(crate) fn permitting(self, permits: fn(IpAddr) -> bool) -> Self {
-        Self { permits, ..self }
+    /// Whether `host` has an address that is not global. A failed lookup returns false.
+    pub(crate) async fn forbids(&self, host: &str) -> bool {
+        let addresses = (self.lookup)(host.to_owned()).await;
+        addresses.is_ok_and(|addresses| !self.permits_all(&addresses))
+    }
+
+    fn permits_all(&self, addresses: &[SocketAddr]) -> bool {
+        addresses.iter().all(|address| (self.permits)(address.ip()))
     }
 }
 
-impl<R> Service<Name> for Resolver<R>
-where
-    R: Service<Name, Response: Iterator<Item = SocketAddr>, Error: Into<BoxError>, Future: Send + 'static>,
-{
-    type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, BoxError>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-        self.lookup.poll_ready(context).map_err(Into::into)
-    }
-
-    fn call(&mut self, name: Name) -> Self::Future {
-        let (lookup, permits) = (self.lookup.call(name), self.permits);
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let resolver = self.clone();
         Box::pin(async move {
-            let addresses: Vec<SocketAddr> = lookup.await.map_err(Into::<BoxError>::into)?.collect();
-            match addresses.iter().all(|address| permits(address.ip())) {
-                true => Ok(addresses.into_iter()),
-                false => Err(BoxError::from(Forbidden::NonGlobalAddress)),
+            let lookup = (resolver.lookup)(name.as_str().to_owned());
+            let addresses = lookup.await?;
+            if !resolver.permits_all(&addresses) {
+                return Err(Forbidden::NonGlobalAddress.into());
             }
+            let addresses: Addrs = Box::new(addresses.into_iter());
+            Ok(addresses)
         })
     }
 }

@@ -5,17 +5,17 @@
 
 use super::Fixture;
 use crate::Outcome;
-use crate::guard::Resolver;
+use crate::guard::{Resolver, is_global};
 use crate::http::Transport;
 use crate::outcome::Failure;
 use crate::web::Web;
-use hyper_util::client::legacy::connect::dns::Name;
 use parking_lot::Mutex;
 use rustls_pki_types::PrivateKeyDer;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use tim_http::Proxies;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 /// A listener that must receive no connection.
@@ -42,20 +42,36 @@ impl Untouched {
 
 /// Returns a client for `push.test` whose DNS lookups consume `answers` in order.
 fn web(fixture: &Fixture, answers: Vec<Vec<SocketAddr>>, permits: Option<fn(IpAddr) -> bool>) -> Web {
-    let answers = Arc::new(Mutex::new(answers.into_iter()));
-    let resolver = Resolver::new(tower::service_fn(move |_: Name| {
-        let answer = answers.lock().next().map(Vec::into_iter);
-        std::future::ready(answer.ok_or_else(|| std::io::Error::other("no such host")))
-    }));
-    let resolver = match permits {
-        Some(permits) => resolver.permitting(permits),
-        None => resolver,
+    web_behind(Proxies::default(), fixture, answers, permits)
+}
+
+fn web_behind(
+    proxies: Proxies,
+    fixture: &Fixture,
+    answers: Vec<Vec<SocketAddr>>,
+    permits: Option<fn(IpAddr) -> bool>,
+) -> Web {
+    let answers = Mutex::new(answers.into_iter());
+    let resolver = Resolver {
+        lookup: Arc::new(move |_| {
+            let answer = answers
+                .lock()
+                .next()
+                .ok_or_else(|| std::io::Error::other("no such host"));
+            Box::pin(std::future::ready(answer))
+        }),
+        permits: permits.unwrap_or(is_global),
     };
     let config = tim_config::WebPush {
         hosts: vec!["push.test".to_owned()],
         ..fixture.config.web.clone()
     };
-    Web::new(&config, &Transport::new(&fixture.config).unwrap(), resolver).unwrap()
+    Web::new(
+        &config,
+        &Transport::new(&fixture.config, proxies).unwrap(),
+        resolver,
+    )
+    .unwrap()
 }
 
 /// Starts an HTTPS server that accepts one request per connection.
@@ -141,6 +157,79 @@ async fn each_connection_checks_its_own_dns_answer_and_certificate() {
             "{outcome:?}"
         );
     }
+}
+
+/// Starts a proxy that connects every tunnel to `server`. Returns its address and the heads of its requests.
+async fn proxy(server: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, requests) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let heads = Arc::clone(&requests);
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let (mut client, mut head) = (BufReader::new(stream), String::new());
+            while client.read_line(&mut head).await.unwrap() > 2 {}
+            heads.lock().push(head);
+            client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            let mut server = TcpStream::connect(server).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    (address, requests)
+}
+
+#[tokio::test]
+async fn guard_and_certificate_check_apply_behind_a_proxy() {
+    let fixture = Fixture::start().await;
+    let public = https_server(&fixture).await;
+    let (address, requests) = proxy(public).await;
+    let internal = Untouched::bind("127.0.0.2:0");
+    let proxies = Proxies::from_variables(&|name| match name {
+        "HTTPS_PROXY" => Some(format!("http://user:p%40ss@{address}")),
+        "NO_PROXY" => Some("direct.push.test".to_owned()),
+        _ => None,
+    });
+    let answers = vec![
+        vec![internal.address()],
+        vec![public, internal.address()],
+        vec![public],
+    ];
+    let web = web_behind(
+        proxies,
+        &fixture,
+        answers,
+        Some(|address| address == Ipv4Addr::LOCALHOST),
+    );
+
+    assert_eq!(web.send("https://direct.push.test/a", 0).await, non_global());
+    // The second attempt uses the cached lookup.
+    for now in [0, 59] {
+        assert_eq!(web.send("https://push.test/a", now).await, non_global());
+    }
+    let unlisted = web.send("https://other.test/a", 0).await;
+    assert!(matches!(unlisted, Err(Failure::Permanent(_))), "{unlisted:?}");
+    assert!(requests.lock().is_empty());
+    internal.assert_no_connection();
+
+    // At 120, the node cannot resolve the name, and leaves that to the proxy.
+    for now in [60, 120] {
+        assert_eq!(web.send("https://push.test/a", now).await, Ok(()));
+    }
+    let heads = requests.lock().clone();
+    assert_eq!(heads.len(), 2);
+    assert!(
+        heads[0].starts_with("CONNECT push.test:443 ") && heads[0].contains("Basic dXNlcjpwQHNz"),
+        "{heads:?}"
+    );
+
+    let outcome = web
+        .send("https://other.push.test/a", 0)
+        .await
+        .unwrap_err()
+        .outcome(0);
+    assert!(
+        matches!(&outcome, Outcome::Retry { cause, .. } if cause.contains("certificate")),
+        "{outcome:?}"
+    );
 }
 
 #[tokio::test]

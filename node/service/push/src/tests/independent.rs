@@ -138,5 +138,6 @@ async fn full_pushy_accepts_apns() {
 
     fixture.config.apns.key_file = fixture.receiver.file("vapid.pem");
     let outcome = fixture.providers().send("apns", &valid, 0, 0).await;
-    assert_eq!(outcome, rejected("returned 403 InvalidProviderToken"));
+    let cause = "returned 403 InvalidProviderToken".to_owned();
+    assert_eq!(outcome, Outcome::Denied { cause });
 }

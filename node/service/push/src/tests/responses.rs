@@ -13,6 +13,7 @@ enum Expected {
     /// The seconds before the first retry, without jitter.
     Retry(u64),
     Rejected(&'static str),
+    Denied(&'static str),
 }
 use Expected::*;
 
@@ -28,7 +29,8 @@ async fn check(provider: &str, cases: Vec<(u16, String, Expected)>) {
             (Outcome::Retry { after, .. }, Retry(seconds)) => {
                 (*seconds..=seconds * 5 / 4).contains(&after.as_secs())
             }
-            (Outcome::Rejected { cause }, Rejected(expected)) => cause == expected,
+            (Outcome::Rejected { cause }, Rejected(expected))
+            | (Outcome::Denied { cause }, Denied(expected)) => cause == expected,
             _ => false,
         };
         assert!(is_expected, "{status} {body}: {outcome:?}, expected {expected:?}");
@@ -53,6 +55,7 @@ async fn web_push() {
         (201, oversized.clone(), Sent),
         (404, none(), Gone),
         (410, none(), Gone),
+        (406, none(), Retry(10)),
         (429, none(), Retry(10)),
         (500, none(), Retry(10)),
         (503, none(), Retry(1)),
@@ -60,7 +63,7 @@ async fn web_push() {
         (307, none(), Rejected("returned 307; redirects are not followed")),
         (400, oversized, Rejected("returned 400")),
         (401, reason("no token for /web/a1"), Rejected("returned 401")),
-        (403, reason("BadJwtToken"), Rejected("returned 403 BadJwtToken")),
+        (403, reason("BadJwtToken"), Denied("returned 403 BadJwtToken")),
     ];
     check("web", cases).await;
 }
@@ -89,7 +92,12 @@ async fn apns() {
         (
             403,
             reason("InvalidProviderToken"),
-            Rejected("returned 403 InvalidProviderToken"),
+            Denied("returned 403 InvalidProviderToken"),
+        ),
+        (
+            400,
+            reason("TopicDisallowed"),
+            Denied("returned 400 TopicDisallowed"),
         ),
         (404, reason("BadPath"), Rejected("returned 404 BadPath")),
     ];
@@ -101,10 +109,26 @@ async fn fcm() {
     let status = |status: &str| json!({"error": {"status": status}}).to_string();
     let code =
         |code: &str| json!({"error": {"status": "OTHER", "details": [{}, {"errorCode": code}]}}).to_string();
+    let invalid = |field: &str| {
+        let details = json!([{"errorCode": "INVALID_ARGUMENT"}, {"fieldViolations": [{"field": field}]}]);
+        json!({"error": {"status": "INVALID_ARGUMENT", "details": details}}).to_string()
+    };
     let cases = vec![
         (200, "{}".to_owned(), Sent),
+        (400, code("INVALID_ARGUMENT"), Gone),
+        (400, invalid("message.token"), Gone),
+        (
+            400,
+            invalid("message.android.ttl"),
+            Rejected("returned 400 INVALID_ARGUMENT"),
+        ),
+        (
+            403,
+            status("PERMISSION_DENIED"),
+            Denied("returned 403 PERMISSION_DENIED"),
+        ),
         (404, code("UNREGISTERED"), Gone),
-        (404, status("NOT_FOUND"), Rejected("returned 404 NOT_FOUND")),
+        (404, status("NOT_FOUND"), Denied("returned 404 NOT_FOUND")),
         (429, code("QUOTA_EXCEEDED"), Retry(60)),
         (500, code("INTERNAL"), Retry(10)),
         (503, code("UNAVAILABLE"), Retry(1)),

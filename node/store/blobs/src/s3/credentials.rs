@@ -1,5 +1,6 @@
 //! Sources of S3 credentials. Only the configured one is used.
 
+use super::http::Transport;
 use crate::Error;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider};
 use object_store::{CredentialProvider, RetryConfig};
@@ -7,12 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::S3Credentials;
+use tim_http::{Proxies, Roots, Variables};
 
 const RETRIES_MAX: usize = 2;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Looks up an environment variable.
-pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 pub(super) fn provider(
     config: &tim_config::S3,
@@ -25,9 +24,15 @@ pub(super) fn provider(
             token: config.session_token_file.clone(),
         }));
     }
+    // STS is an external service. The other sources are local to the machine, and respond with secrets in plain HTTP.
+    let proxies = match config.credentials {
+        S3Credentials::WebIdentity => Proxies::from_variables(variables),
+        _ => Proxies::default(),
+    };
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
         .with_region(&config.region)
+        .with_http_connector(Transport::new(proxies, Roots::system())?)
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,
             retry_timeout: RETRY_TIMEOUT,
@@ -42,7 +47,7 @@ pub(super) fn provider(
 
 /// Returns the settings that select exactly `source`. With incomplete ones, `object_store` would query the instance
 /// metadata service.
-fn settings(source: S3Credentials, variables: Variables<'_>) -> Result<Vec<(Key, String)>, Error> {
+pub(super) fn settings(source: S3Credentials, variables: Variables<'_>) -> Result<Vec<(Key, String)>, Error> {
     let get = |key: Key, name: &str| Some((key, variables(name).filter(|value| !value.is_empty())?));
     match source {
         S3Credentials::Static => Ok(Vec::new()),

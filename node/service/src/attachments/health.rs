@@ -1,0 +1,51 @@
+//! Probes the attachment store, so that a failure shows in the status and the metrics even without transfers.
+
+use super::{Attachments, report};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tim_catalogue::{Report, storage};
+use tim_node_runtime::board::{Effect, Place};
+use tim_telemetry::{names, observe_u64};
+use tokio::time::{sleep, timeout};
+
+/// The interval while the store works. It is long because requests are billed, and a versioned bucket keeps each probe.
+const INTERVAL: Duration = Duration::from_secs(300);
+/// The shortest interval. After a failed probe, it doubles up to the maximum.
+const BACKOFF_MIN: Duration = Duration::from_secs(2);
+const BACKOFF_MAX: Duration = Duration::from_secs(16);
+
+impl Attachments {
+    /// Probes at the start, periodically, and after a failed request. Runs until the process ends.
+    pub(super) async fn check_store(&self) {
+        let is_up = Arc::new(AtomicBool::new(false));
+        let gauge = Arc::clone(&is_up);
+        observe_u64(&names::ATTACHMENT_STORE_UP, move || {
+            vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
+        });
+        self.errors.add(0, &[]);
+        let (board, name) = (&self.runtime.board, format!("probe-{}", self.runtime.name));
+        let mut backoff = BACKOFF_MIN;
+        loop {
+            let probed = async { self.open().await?.probe(&name).await }.await;
+            is_up.store(probed.is_ok(), Ordering::Relaxed);
+            if let Err(error) = probed {
+                // The text of an S3 error varies, and the board would log each change.
+                self.log.warn(&report(&error));
+                let observed = "the attachment store is unusable; the node's log has the reason";
+                board.raise(
+                    Place::Attachments,
+                    Effect::Told,
+                    Report::new(&storage::ATTACHMENT_STORE, observed),
+                );
+                sleep(backoff).await;
+                backoff = (2 * backoff).min(BACKOFF_MAX);
+            } else {
+                board.clear(&Place::Attachments);
+                backoff = BACKOFF_MIN;
+                sleep(BACKOFF_MIN).await;
+                let _ = timeout(INTERVAL, self.failed.notified()).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Tells a failing push service from failing devices, and reports it.
+
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_core::id::AccountId;
+use tim_node_runtime::board::{Board, Effect, Place};
+use tim_push::Outcome;
+use tokio::time::Instant;
+
+/// Users choose their addresses, so a service counts as failing only after failures for this many accounts in a row.
+const ACCOUNTS_MIN: usize = 3;
+/// Failures are forgotten after this long without another, because a different node may be sending by now.
+const QUIET: Duration = Duration::from_secs(15 * 60);
+
+/// The health of one provider's services. The configuration bounds their number.
+#[derive(Debug)]
+pub(super) struct Health {
+    board: Arc<Board>,
+    services: Mutex<BTreeMap<String, Failures>>,
+}
+
+/// A service's failures since its last success.
+#[derive(Debug)]
+struct Failures {
+    accounts: BTreeSet<AccountId>,
+    latest: Instant,
+    is_reported: bool,
+}
+
+impl Health {
+    pub(super) fn new(board: Arc<Board>) -> Self {
+        let services = Mutex::default();
+        Self { board, services }
+    }
+
+    pub(super) fn record(&self, service: &str, account: &AccountId, outcome: &Outcome, now: Instant) {
+        let mut services = self.services.lock();
+        let (code, cause) = match outcome {
+            Outcome::Sent => {
+                if services.remove(service).is_some() {
+                    self.board.clear(&Place::Push(service.to_owned()));
+                }
+                return;
+            }
+            Outcome::Gone => return,
+            Outcome::Retry { cause, .. } => (&causes::PUSH_FAILS, cause),
+            Outcome::Rejected { cause } | Outcome::Denied { cause } => (&causes::PUSH_REJECTED, cause),
+        };
+        let failures = services.entry(service.to_owned()).or_insert_with(|| Failures {
+            accounts: BTreeSet::new(),
+            latest: now,
+            is_reported: false,
+        });
+        failures.latest = now;
+        if failures.accounts.len() < ACCOUNTS_MIN {
+            failures.accounts.insert(account.clone());
+        }
+        // Other causes vary from request to request, and the board would log each change.
+        let is_denied = matches!(outcome, Outcome::Denied { .. });
+        if is_denied || (!failures.is_reported && failures.accounts.len() == ACCOUNTS_MIN) {
+            failures.is_reported = true;
+            let report = Report::new(code, format!("push service {service}: {cause}"));
+            self.board
+                .raise(Place::Push(service.to_owned()), Effect::Told, report);
+        }
+    }
+
+    pub(super) fn expire(&self, now: Instant) {
+        let mut services = self.services.lock();
+        for (service, _) in services.extract_if(.., |_, failures| now - failures.latest >= QUIET) {
+            self.board.clear(&Place::Push(service));
+        }
+    }
+
+    /// The number of services that are reported.
+    pub(super) fn failing(&self) -> u64 {
+        self.services
+            .lock()
+            .values()
+            .map(|failures| u64::from(failures.is_reported))
+            .sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_fails_for_its_credentials_or_for_several_accounts_until_a_success_or_silence() {
+        let board = Arc::new(Board::default());
+        let (health, now) = (Health::new(Arc::clone(&board)), Instant::now());
+        let cause = || "returned 403".to_owned();
+        let (rejected, denied) = (
+            Outcome::Rejected { cause: cause() },
+            Outcome::Denied { cause: cause() },
+        );
+        for (step, (service, account, outcome, failing)) in [
+            ("a", "alice", &rejected, 0),
+            ("a", "alice", &rejected, 0),
+            ("a", "bob", &rejected, 0),
+            ("a", "dave", &Outcome::Gone, 0),
+            ("b", "dave", &Outcome::Sent, 0),
+            ("a", "carol", &rejected, 1),
+            ("b", "alice", &denied, 2),
+            ("a", "dave", &Outcome::Sent, 1),
+            ("a", "carol", &rejected, 1),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            health.record(service, &AccountId::new(account).unwrap(), outcome, now);
+            assert_eq!(
+                (health.failing(), board.reports().len() as u64),
+                (failing, failing),
+                "step {step}"
+            );
+        }
+        health.expire(now + QUIET / 2);
+        assert!(health.failing() == 1 && board.is_ready());
+        health.expire(now + QUIET);
+        assert!(health.failing() == 0 && board.reports().is_empty());
+    }
+}
