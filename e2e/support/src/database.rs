@@ -160,6 +160,13 @@ impl Server {
         self.restart()
     }
 
+    /// Restarts the server with additional command-line options.
+    pub fn restart_with(&mut self, options: &[&str]) -> Result<()> {
+        self.options
+            .extend(options.iter().map(|option| (*option).to_owned()));
+        self.restart()
+    }
+
     /// The DSN of a database through the server's Unix socket.
     #[must_use]
     pub fn socket_dsn(&self, database: &str) -> String {

@@ -20,10 +20,12 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use tim_core::map::PartitionMap;
 
 use crate::dsn::Engine;
-use crate::error::StoreError;
+use crate::error::{DriverError, Fault, StoreError};
 use crate::fence::{Access, Fence};
 use crate::store::Database;
 use crate::transaction::{Backoff, Transaction, summary};
@@ -36,8 +38,9 @@ pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
 /// Key of the advisory lock that one migrating process holds on PostgreSQL: "TIMMIGR8".
 const MIGRATION_LOCK: i64 = 0x5449_4d4d_4947_5238;
 
-/// Longest wait for the named lock on MySQL in seconds.
-const MIGRATION_LOCK_SECONDS: i64 = 30;
+/// Longest wait for the named lock on MySQL, and the interval between attempts.
+const NAMED_LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+const NAMED_LOCK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Database {
     /// Connects, migrates and binds. Called until it succeeds; running it again on a ready database changes nothing.
@@ -66,10 +69,7 @@ impl Database {
         }
         let transaction = self.begin_to_migrate().await?;
         transaction.lock_migrations().await?;
-        let result = transaction.migrate_and_bind().await;
-        // MySQL's named lock belongs to the connection, so it is released after a failure too.
-        let unlocked = transaction.unlock_migrations().await;
-        result.and(unlocked)?;
+        transaction.migrate_and_bind().await?;
         transaction.commit().await
     }
 
@@ -108,7 +108,6 @@ impl Database {
                         transaction.write_fence(fence).await?;
                     }
                 }
-                transaction.unlock_migrations().await?;
                 Ok((transaction, ()))
             })
         })
@@ -147,6 +146,7 @@ impl Database {
 }
 
 impl Transaction {
+    /// Takes the migration lock until the transaction ends.
     async fn lock_migrations(&self) -> Result<(), StoreError> {
         let what = summary("SELECT", "tim_migration");
         match self.engine() {
@@ -160,31 +160,31 @@ impl Transaction {
                 )
                 .await?;
             }
-            Engine::MySql => {
-                let text = "SELECT GET_LOCK('tim migration', ?)";
-                let rows = self.rows(what, text, vec![MIGRATION_LOCK_SECONDS.into()]).await?;
-                let held = rows
-                    .first()
-                    .and_then(|row| row.try_get_by_index::<Option<i64>>(0).ok().flatten());
-                if held != Some(1) {
-                    return Err(StoreError::Contention {
-                        database: self.database.name().clone(),
-                        attempts: 1,
-                    });
-                }
-            }
+            Engine::MySql => Box::pin(self.take_named_lock()).await?,
         }
         Ok(())
     }
 
-    /// The other engines release with the end of the transaction.
-    async fn unlock_migrations(&self) -> Result<(), StoreError> {
-        if self.engine() == Engine::MySql {
-            let text = "SELECT RELEASE_LOCK('tim migration')";
-            self.rows(summary("SELECT", "tim_migration"), text, Vec::new())
+    /// The name is shared by all databases of a server. Released nodes take only this lock, so a name per database would not
+    /// exclude them. It is polled, because the statement timeout would cut a wait inside `GET_LOCK` short.
+    async fn take_named_lock(&self) -> Result<(), StoreError> {
+        self.release_named_locks_at_end().await;
+        let started = tokio::time::Instant::now();
+        while started.elapsed() < NAMED_LOCK_TIMEOUT {
+            let text = "SELECT GET_LOCK('tim migration', 0)";
+            let rows = self
+                .rows(summary("SELECT", "tim_migration"), text, Vec::new())
                 .await?;
+            if rows.first().and_then(|row| row.try_get_by_index::<i64>(0).ok()) == Some(1) {
+                return Ok(());
+            }
+            tokio::time::sleep(NAMED_LOCK_INTERVAL).await;
         }
-        Ok(())
+        let seconds = NAMED_LOCK_TIMEOUT.as_secs();
+        let reason = format!("another session has held the server's lock 'tim migration' for {seconds} s");
+        Err(self
+            .database
+            .driver_error(DriverError::new(Fault::Timeout, reason)))
     }
 
     pub(crate) async fn has_table(&self, table: &str) -> Result<bool, StoreError> {

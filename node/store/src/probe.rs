@@ -26,7 +26,12 @@ impl Database {
             // MySQL applies a new grant to new connections only.
             self.inner.connections.retire();
         }
-        checked
+        checked?;
+        // The probe commits nothing, so it would pass while commits hang.
+        match self.inner.connections.stalled_commit() {
+            Some(reason) => Err(self.driver_error(reason)),
+            None => Ok(()),
+        }
     }
 }
 

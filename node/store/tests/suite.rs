@@ -12,6 +12,8 @@ use tim_test_support::database;
 #[path = "suite/support.rs"]
 mod support;
 
+#[path = "suite/abandoned.rs"]
+mod abandoned;
 #[path = "suite/account.rs"]
 mod account;
 #[path = "suite/account_records.rs"]

@@ -47,8 +47,8 @@ impl Evidence {
             | StoreError::StaleTerm { .. }
             | StoreError::StepRefused { .. }
             | StoreError::FenceRefused { .. } => None,
-            // Commits hang, for example, while a synchronous standby is missing.
             StoreError::Engine { .. } | StoreError::CommitInDoubt { .. } => Some(Self::Rejected),
+            StoreError::CommitStalled { .. } => Some(Self::Unwritable),
             StoreError::DiskFull { .. } => Some(Self::OnlyWrites),
             StoreError::Unreachable { reason, .. } if reason.is_refusal() => Some(Self::Certain),
             // One connection of many may be broken, or waited for too long.

@@ -3,6 +3,8 @@
 //! Pools connect on first use, so a database that is down does not prevent a start. PostgreSQL and MySQL use the pool in
 //! this module, for partitions and for the external user database. SQLite uses the driver's pool.
 
+mod abandoned;
+mod compatible;
 mod ddl;
 mod deadline;
 mod driver;
@@ -14,6 +16,7 @@ mod sqlite;
 use std::time::Duration;
 
 use crate::dsn::Target;
+use crate::error::DriverError;
 
 pub(crate) use ddl::run_ddl;
 pub use deadline::within;
@@ -80,6 +83,14 @@ impl Connections {
         match self {
             Self::Sqlite(pools) => pools.retire(),
             Self::Server(pool) => pool.retire(),
+        }
+    }
+
+    /// Returns an error if the server is still working on a commit that has timed out.
+    pub(crate) fn stalled_commit(&self) -> Option<DriverError> {
+        match self {
+            Self::Sqlite(_) => None,
+            Self::Server(pool) => pool.stalled_commit(),
         }
     }
 

@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT_MAX: u32 = 600;
 pub enum Engine {
     /// A SQLite file on this machine.
     Sqlite,
-    /// PostgreSQL, or a database that speaks its protocol and dialect.
+    /// PostgreSQL. Known products that only speak its protocol are refused when connected.
     Postgres,
     /// MySQL or MariaDB; which of the two is seen when connected.
     MySql,

@@ -84,6 +84,24 @@ pub enum StoreError {
         /// What the driver said.
         reason: DriverError,
     },
+    /// An earlier commit is still waiting on the server, usually for a synchronous standby. Nothing changed; retry.
+    #[error("database {database}: {reason}")]
+    CommitStalled {
+        /// The database's name.
+        database: DatabaseName,
+        /// What the commit waits for.
+        reason: DriverError,
+    },
+    /// The server speaks the protocol of a supported engine, but has other semantics. Nothing changed; it stays so.
+    #[error("database {database} ({place}) is not supported: {reason}")]
+    UnsupportedServer {
+        /// The database's name.
+        database: DatabaseName,
+        /// Host and port.
+        place: String,
+        /// The product and what it lacks.
+        reason: DriverError,
+    },
     /// The database refuses the user, or the user lacks a right. Nothing changed; retry after a remedy.
     #[error("database {database} ({place}) denied access: {reason}")]
     AccessDenied {
@@ -320,6 +338,7 @@ impl StoreError {
             | Self::Timeout { .. }
             | Self::Contention { .. }
             | Self::CommitInDoubt { .. }
+            | Self::CommitStalled { .. }
             | Self::AccessDenied { .. }
             | Self::ReadOnly { .. }
             | Self::DiskFull { .. }
@@ -329,6 +348,7 @@ impl StoreError {
             | Self::StaleTerm { .. }
             | Self::StepRefused { .. } => Retry::AfterNews,
             Self::BadDsn { .. }
+            | Self::UnsupportedServer { .. }
             | Self::ForeignCluster { .. }
             | Self::ForeignName { .. }
             | Self::SchemaTooNew { .. }
@@ -361,6 +381,8 @@ impl StoreError {
             Self::Unreachable { .. } => &storage::UNREACHABLE,
             Self::Timeout { .. } | Self::Contention { .. } => &storage::TIMEOUT,
             Self::CommitInDoubt { .. } => &storage::COMMIT_IN_DOUBT,
+            Self::CommitStalled { .. } => &storage::COMMIT_STALLED,
+            Self::UnsupportedServer { .. } => &storage::UNSUPPORTED_SERVER,
             Self::AccessDenied { .. } => &storage::ACCESS_DENIED,
             Self::ReadOnly { .. } => &storage::READ_ONLY,
             Self::DiskFull { .. } => &storage::DISK_FULL,

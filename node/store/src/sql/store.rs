@@ -460,6 +460,12 @@ impl Database {
                 place,
                 reason,
             },
+            Fault::Stalled => StoreError::CommitStalled { database, reason },
+            Fault::Unsupported => StoreError::UnsupportedServer {
+                database,
+                place,
+                reason,
+            },
             Fault::Full => StoreError::DiskFull { database, place },
             Fault::Other => StoreError::Engine { database, reason },
         }
@@ -469,7 +475,7 @@ impl Database {
     /// leaves it open.
     pub(crate) fn commit_error(&self, reason: DriverError) -> StoreError {
         match reason.fault {
-            Fault::Contention | Fault::Full | Fault::Denied => self.driver_error(reason),
+            Fault::Contention | Fault::Full | Fault::Denied | Fault::Stalled => self.driver_error(reason),
             // Its file works, so it has not committed: what was written last goes with the commit, and was refused.
             Fault::Other if self.engine() == Engine::Sqlite => self.driver_error(reason),
             _ => StoreError::CommitInDoubt {

@@ -167,6 +167,13 @@ impl Transaction {
         checked.map_err(|error| self.database.driver_error(error))
     }
 
+    /// Releases the session's named locks on MySQL once the transaction has ended, however it ends.
+    pub(crate) async fn release_named_locks_at_end(&self) {
+        if let Inner::Server(lease) = &self.inner {
+            lease.lock().await.release_named_locks_at_end();
+        }
+    }
+
     /// Writes rows; those that are there with the same or a higher version stay. Notes the changes where a copy is
     /// under way.
     pub(crate) async fn upsert(&mut self, table: &'static Table, rows: Vec<Row>) -> Result<(), StoreError> {

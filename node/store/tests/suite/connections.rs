@@ -9,7 +9,7 @@ use tim_test_support::Proxy;
 
 use crate::database::{Kind, Server};
 use crate::support::{
-    CLUSTER, Engine, Fresh, KEY, NOW_NS, Pair, limited, node_with, on_every_server, until, with_friends,
+    CLUSTER, Engine, Fresh, KEY, NOW_NS, Pair, Raw, limited, node_with, on_every_server, until, with_friends,
 };
 
 on_every_server!(
@@ -167,7 +167,6 @@ async fn server_connection_limit_is_shared_or_named(engine: Engine) {
         result.unwrap();
     }
     first.close().await;
-    // Unlike a partition's connection, this one is not closed by MySQL when idle.
     let holder = Foreign::open(&dsn, 1, Duration::from_secs(60), 1).unwrap();
     until("the slot is taken", || async {
         holder.rows("SELECT 1", &[], 1).await.is_ok()
@@ -268,4 +267,106 @@ async fn postgres_parameters_reach_the_session() {
     let text = "SELECT 1 WHERE current_setting('application_name') = 'a+b' \
         AND current_setting('search_path') = 'chat' AND current_setting('tcp_keepalives_idle') = '17'";
     assert_eq!(users.rows(text, &[], 1).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn servers_that_only_speak_the_protocol_are_refused_by_name() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let dsn = format!("{}?options=-c+search_path%3Dpublic,pg_catalog", fresh.dsn);
+    for (version, product) in [
+        ("CockroachDB CCL v25.2.0 (x86_64-pc-linux-gnu)", "CockroachDB"),
+        (
+            "PostgreSQL 15.12-YB-2025.1.0.0-b0 on x86_64-pc-linux-gnu",
+            "YugabyteDB",
+        ),
+    ] {
+        let function = format!("CREATE OR REPLACE FUNCTION public.version() RETURNS text RETURN '{version}'");
+        fresh.sql(&function).await;
+        let report = report_of(&dsn).await;
+        assert!(
+            report.contains("TIM-S125") && report.contains(product),
+            "{report}"
+        );
+    }
+    assert_eq!(
+        fresh
+            .sql("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'")
+            .await,
+        "0"
+    );
+}
+
+#[tokio::test]
+async fn host_list_of_a_single_primary_mysql_server_is_accepted() {
+    let fresh = Fresh::new(Engine::MariaDb).await;
+    let host = format!("127.0.0.1:{}", fresh.port());
+    let dsn = fresh.dsn.replace(&host, &format!("{host},{host}"));
+    limited(&dsn, patient(1)).ping().await.unwrap();
+}
+
+/// Uses a server of its own, because the lock covers all databases.
+#[tokio::test]
+async fn full_migration_waits_for_the_lock_of_a_released_node_and_always_releases_it() {
+    let server = Server::start(Kind::MariaDb).unwrap();
+    let name = server.create_database().unwrap();
+    let fresh = Fresh {
+        engine: Engine::MariaDb,
+        dsn: server.dsn(&name),
+        directory: tempfile::tempdir().unwrap(),
+    };
+    let mut released = Raw::open(&fresh).await;
+    released.run("DO GET_LOCK('tim migration', 0)").await;
+    let limits = Limits {
+        statement: Duration::from_secs(2),
+        ..patient(1)
+    };
+    let database = limited(&fresh.dsn, limits);
+    let mut prepare = Box::pin(database.prepare());
+    // Longer than both the statement timeout and the limit for an idle transaction.
+    tokio::time::timeout(Duration::from_secs(5), &mut prepare)
+        .await
+        .unwrap_err();
+    assert_eq!(server.sql_in(&name, "SHOW TABLES").unwrap(), "");
+    released.run("DO RELEASE_ALL_LOCKS()").await;
+    if prepare.await.is_err() {
+        // On a busy machine, a step can exceed the short statement timeout.
+        limited(&fresh.dsn, patient(1)).prepare().await.unwrap();
+    }
+    let is_free = || async { fresh.sql("SELECT IS_FREE_LOCK('tim migration')").await == "1" };
+    assert!(is_free().await);
+    fresh.sql("DROP TABLE tim_fence").await;
+    database
+        .create_fences(&crate::support::whole("d0"))
+        .await
+        .unwrap_err();
+    until("the lock is released after a failure", is_free).await;
+}
+
+#[tokio::test]
+async fn full_idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
+    let fresh = Fresh::new(Engine::MariaDb).await;
+    let proxy = Proxy::start(fresh.port()).unwrap();
+    let (database, pair) = with_friends(&fresh.dsn_through(proxy.port()), patient(1)).await;
+    let accepted = proxy.accepted();
+    // Idle after a commit, and then after a rollback.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    database.ping().await.unwrap();
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    pair.send(&database, 2).await.unwrap();
+    assert_eq!(proxy.accepted(), accepted);
+}
+
+#[tokio::test]
+async fn full_tidb_is_refused_by_name() {
+    // MySQL cannot be given another version text.
+    if crate::database::is_mysql() {
+        return;
+    }
+    let mut server = Server::start(Kind::MariaDb).unwrap();
+    server.restart_with(&["--version=8.0.11-TiDB-v8.5.0"]).unwrap();
+    let report = report_of(&server.dsn(&server.create_database().unwrap())).await;
+    assert!(
+        report.contains("TIM-S125") && report.contains("JSON_TABLE"),
+        "{report}"
+    );
 }

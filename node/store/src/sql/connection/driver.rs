@@ -60,6 +60,11 @@ impl Response {
         self.rows.last()?.try_get_by_index(column).ok()
     }
 
+    /// A column of the last row that holds a number as text.
+    pub(super) fn number(&self, column: usize) -> Option<u64> {
+        self.text(column)?.parse().ok()
+    }
+
     /// Whether the first column of the last row is `on`.
     pub(super) fn is_on(&self) -> bool {
         self.text(0).is_some_and(|text| text == "on")

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use sqlx::ConnectOptions as _;
 
-use super::{Driver, Isolation, Limits, within};
+use super::{Driver, Isolation, Limits, compatible, within};
 use crate::dsn::{Host, Options, Role, Server};
 use crate::error::{DriverError, Fault};
 
@@ -17,12 +17,15 @@ const LOCK_LIMIT: Duration = Duration::from_secs(2);
 /// A server ends a transaction that is idle for this long, so a stopped node does not block the others.
 const IDLE_TRANSACTION_LIMIT: Duration = Duration::from_secs(3);
 
-/// Returns: read-only, in recovery, direct connection.
+/// MySQL's `wait_timeout` between transactions. The pool closes an idle connection well before that.
+const IDLE_CONNECTION_LIMIT: Duration = Duration::from_secs(120);
+
+/// Returns: read-only, in recovery, direct connection, session ID.
 ///
 /// The driver sends three settings in its startup packet. A pooler shares server sessions, so it applies them with `SET` or
 /// not at all, and their source is not `client`. Statement pooling, which cannot work, fails at `BEGIN`.
 const POSTGRES_FACTS: &str = "BEGIN; SELECT current_setting('transaction_read_only'), pg_is_in_recovery()::text, \
-    (count(*) = 3)::text FROM pg_catalog.pg_settings \
+    (count(*) = 3)::text, pg_backend_pid()::text FROM pg_catalog.pg_settings \
     WHERE name IN ('application_name', 'DateStyle', 'TimeZone') AND source = 'client'";
 
 /// What a pool's connections are used for.
@@ -41,6 +44,41 @@ pub(super) struct Connection {
     /// Nothing may outlive a transaction, because the next one may run in another server session.
     pub(super) stateless: bool,
     pub(super) opened: Instant,
+    /// The server's ID of the session. A stateless connection learns it anew for each transaction.
+    pub(super) session: Option<u64>,
+    timeouts: Timeouts,
+}
+
+/// How the node's timeouts must be switched at the bounds of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Timeouts {
+    /// PostgreSQL's need no switching, and an external user database keeps its own.
+    Constant,
+    /// MySQL cannot limit idle time in transactions only, so `wait_timeout` is lowered for each.
+    MySql,
+    /// MariaDB's statement timeout would end a commit's wait for a semi-synchronous replica.
+    MariaDb,
+}
+
+/// What the handshake has found out.
+struct Facts {
+    stateless: bool,
+    session: Option<u64>,
+    timeouts: Timeouts,
+}
+
+impl Connection {
+    /// The statements that end a transaction with `verb`, which is `COMMIT` or `ROLLBACK`.
+    pub(super) fn end_text(&self, verb: &str) -> String {
+        match self.timeouts {
+            Timeouts::Constant => verb.to_owned(),
+            Timeouts::MySql => format!(
+                "SET SESSION wait_timeout = {}; {verb}",
+                IDLE_CONNECTION_LIMIT.as_secs()
+            ),
+            Timeouts::MariaDb => format!("SET STATEMENT max_statement_time = 0 FOR {verb}"),
+        }
+    }
 }
 
 /// Opens connections to the hosts of one DSN.
@@ -48,7 +86,7 @@ pub(super) struct Connection {
 pub(super) struct Connector {
     server: Server,
     pub(super) limits: Limits,
-    purpose: Purpose,
+    pub(super) purpose: Purpose,
     /// The host that worked last. It is tried first.
     preferred: AtomicUsize,
 }
@@ -119,6 +157,7 @@ impl Connector {
             .collect();
         // A host that responded says more about the remedy than one that is down.
         let fault = [
+            Fault::Unsupported,
             Fault::Denied,
             Fault::Tls,
             Fault::Crowded,
@@ -139,12 +178,14 @@ impl Connector {
         let mut driver = connected.map_err(DriverError::of_handshake)?;
         let prepared = match host.options {
             Options::Postgres(_) => self.prepare_postgres(&mut driver).await,
-            Options::MySql(_) => self.prepare_mysql(&mut driver).await.map(|()| false),
+            Options::MySql(_) => self.prepare_mysql(&mut driver).await,
         };
         match prepared {
-            Ok(stateless) => Ok(Connection {
+            Ok(facts) => Ok(Connection {
                 driver,
-                stateless,
+                stateless: facts.stateless,
+                session: facts.session,
+                timeouts: facts.timeouts,
                 opened: Instant::now(),
             }),
             Err(error) => {
@@ -154,8 +195,10 @@ impl Connector {
         }
     }
 
-    /// Returns whether the connection is stateless.
-    async fn prepare_postgres(&self, driver: &mut Driver) -> Result<bool, DriverError> {
+    async fn prepare_postgres(&self, driver: &mut Driver) -> Result<Facts, DriverError> {
+        if self.purpose == Purpose::Partition {
+            compatible::check_product(driver).await?;
+        }
         let facts = driver
             .plain(POSTGRES_FACTS)
             .await
@@ -169,7 +212,11 @@ impl Connector {
             text += &self.postgres_settings(false);
         }
         driver.plain(text).await.map_err(DriverError::of_handshake)?;
-        Ok(stateless)
+        Ok(Facts {
+            stateless,
+            session: facts.number(3),
+            timeouts: Timeouts::Constant,
+        })
     }
 
     fn check_role(&self, read_only: bool, standby: bool) -> Result<(), DriverError> {
@@ -220,23 +267,39 @@ impl Connector {
         text
     }
 
-    /// MariaDB ends idle transactions. MySQL can only end idle connections, so the pool reconnects more often there.
-    async fn prepare_mysql(&self, driver: &mut Driver) -> Result<(), DriverError> {
+    async fn prepare_mysql(&self, driver: &mut Driver) -> Result<Facts, DriverError> {
+        const SESSION: &str = "CAST(CONNECTION_ID() AS CHAR)";
+        let facts = |session, timeouts| Facts {
+            stateless: false,
+            session,
+            timeouts,
+        };
         if self.purpose == Purpose::External {
-            return Ok(());
+            let response = driver
+                .plain(format!("SELECT {SESSION}"))
+                .await
+                .map_err(DriverError::of_handshake)?;
+            return Ok(facts(response.number(0), Timeouts::Constant));
         }
-        let query = format!("{}, VERSION()", driver.read_only_query());
-        let facts = driver.plain(query).await.map_err(DriverError::of_handshake)?;
-        self.check_role(facts.is_on(), false)?;
-        let (idle, lock) = (IDLE_TRANSACTION_LIMIT.as_secs(), LOCK_LIMIT.as_secs());
-        let statement = self.limits.statement;
-        let timeouts = if facts.text(1).is_some_and(|version| version.contains("MariaDB")) {
-            let seconds = statement.as_secs_f64();
-            format!("idle_transaction_timeout = {idle}, max_statement_time = {seconds}")
+        let version = compatible::check_product(driver).await?;
+        let query = format!("{}, {SESSION}", driver.read_only_query());
+        let response = driver.plain(query).await.map_err(DriverError::of_handshake)?;
+        self.check_role(response.is_on(), false)?;
+        if self.server.hosts.len() > 1 {
+            compatible::check_single_primary(driver).await?;
+        }
+        let (lock, statement) = (LOCK_LIMIT.as_secs(), self.limits.statement);
+        let (kind, timeouts) = if version.contains("MariaDB") {
+            let (idle, seconds) = (IDLE_TRANSACTION_LIMIT.as_secs(), statement.as_secs_f64());
+            (
+                Timeouts::MariaDb,
+                format!("idle_transaction_timeout = {idle}, max_statement_time = {seconds}"),
+            )
         } else {
-            format!(
-                "wait_timeout = {idle}, max_execution_time = {}",
-                statement.as_millis()
+            let (idle, millis) = (IDLE_CONNECTION_LIMIT.as_secs(), statement.as_millis());
+            (
+                Timeouts::MySql,
+                format!("wait_timeout = {idle}, max_execution_time = {millis}"),
             )
         };
         let settings = format!(
@@ -245,10 +308,11 @@ impl Connector {
              SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
         );
         driver.plain(settings).await.map_err(DriverError::of_handshake)?;
-        Ok(())
+        Ok(facts(response.number(1), kind))
     }
 
-    /// The statements that begin a transaction. If they return `on`, the server has become read-only.
+    /// The statements that begin a transaction. If they return `on`, the server has become read-only. On a stateless
+    /// connection, the second column is the session ID.
     pub(super) fn begin_text(&self, connection: &Connection, isolation: Isolation) -> String {
         let begin = match (&connection.driver, isolation) {
             (Driver::MySql(_), Isolation::Snapshot) => {
@@ -258,14 +322,21 @@ impl Connector {
             (_, Isolation::Session) if connection.stateless => "BEGIN ISOLATION LEVEL READ COMMITTED",
             (_, Isolation::Session) => "BEGIN",
         };
-        match (connection.stateless, self.purpose) {
-            (false, _) => begin.to_owned(),
-            (true, Purpose::External) => format!("{begin}{}", self.postgres_settings(true)),
-            // A pooler can switch to a standby without closing its clients' connections.
-            (true, Purpose::Partition) => {
-                let check = connection.driver.read_only_query();
-                format!("{begin}{}; {check}", self.postgres_settings(true))
-            }
+        if connection.timeouts == Timeouts::MySql {
+            return format!(
+                "SET SESSION wait_timeout = {}; {begin}",
+                IDLE_TRANSACTION_LIMIT.as_secs()
+            );
         }
+        let read_only = match (connection.stateless, self.purpose) {
+            (false, _) => return begin.to_owned(),
+            (true, Purpose::External) => "'off'::text",
+            // A pooler can switch to a standby without closing its clients' connections.
+            (true, Purpose::Partition) => "current_setting('transaction_read_only')",
+        };
+        format!(
+            "{begin}{}; SELECT {read_only}, pg_backend_pid()::text",
+            self.postgres_settings(true)
+        )
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::handshake::Connection;
 use super::pool::close_later;
-use super::{Driver, Isolation, Pool, Response, within};
+use super::{Driver, Isolation, Pool, Purpose, Response, within};
 use crate::error::{DriverError, Fault};
 
 /// A request that is cancelled after waiting this long counts as timed out.
@@ -23,6 +23,18 @@ pub(crate) struct Lease {
     stage: Stage,
     /// When the pending request was sent.
     pending: Option<Instant>,
+    remains: Remains,
+}
+
+/// What a lease leaves at the server if it ends without its connection.
+#[derive(Debug, Default)]
+pub(super) struct Remains {
+    /// The server session, while it may be in a transaction.
+    pub(super) session: Option<u64>,
+    /// When the pool admitted a `COMMIT`.
+    pub(super) commit_sent: Option<Instant>,
+    /// Whether the session may hold a named lock, which outlives the transaction.
+    has_named_lock: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +53,7 @@ impl Lease {
             connection: Some(connection),
             stage: Stage::Idle,
             pending: None,
+            remains: Remains::default(),
         }
     }
 
@@ -56,7 +69,10 @@ impl Lease {
         let sent = Instant::now();
         self.stage = Stage::Open;
         match self.request(connector.limits.connect, text, None).await {
-            Ok(response) => self.reject_read_only(&response),
+            Ok(response) => {
+                self.remains.session = response.number(1).or(self.connection()?.session);
+                self.reject_read_only(&response)
+            }
             Err(error) => {
                 // It broke while it was idle, as those that were idle for longer probably did.
                 self.connection = None;
@@ -76,6 +92,17 @@ impl Lease {
             .await
     }
 
+    /// Runs a quick query outside a transaction.
+    pub(super) async fn query(&mut self, text: String) -> Result<Response, DriverError> {
+        self.request(self.pool.connector().limits.connect, text, None)
+            .await
+    }
+
+    /// Releases the session's named locks on MySQL once the transaction has ended, however it ends.
+    pub(crate) fn release_named_locks_at_end(&mut self) {
+        self.remains.has_named_lock = true;
+    }
+
     /// Fails, and retires all connections, if the server has become read-only.
     pub(crate) async fn check_writable(&mut self) -> Result<(), DriverError> {
         let text = self.connection()?.driver.read_only_query();
@@ -90,6 +117,10 @@ impl Lease {
     }
 
     pub(crate) async fn commit(mut self) -> Result<(), DriverError> {
+        if self.pool.connector().purpose == Purpose::Partition {
+            self.pool.admit_commit().await?;
+            self.remains.commit_sent = Some(Instant::now());
+        }
         self.end("COMMIT").await
     }
 
@@ -100,12 +131,17 @@ impl Lease {
     async fn end(&mut self, verb: &'static str) -> Result<(), DriverError> {
         let limit = self.pool.connector().limits.response();
         let sent = *self.pending.insert(Instant::now());
+        let has_named_lock = self.remains.has_named_lock;
         let connection = self.connection()?;
+        let mut text = connection.end_text(verb);
+        if has_named_lock {
+            text += "; DO RELEASE_ALL_LOCKS()";
+        }
         let ending = async {
             if connection.stateless {
                 connection.driver.deallocate().await?;
             }
-            connection.driver.plain(verb).await
+            connection.driver.plain(text).await
         };
         let outcome = within(limit, Box::pin(ending)).await;
         let ended = self.settle(sent, outcome);
@@ -163,6 +199,7 @@ impl Lease {
         if let Some(connection) = self.connection.take() {
             close_later(connection);
         }
+        self.remains.session = None;
         self.pool.retire();
     }
 
@@ -180,14 +217,15 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
+        let remains = std::mem::take(&mut self.remains);
         match (self.connection.take(), self.stage, Handle::try_current()) {
-            (connection, Stage::Idle, _) => self.pool.release(connection),
+            (connection, Stage::Idle, _) => self.pool.release(connection, &remains),
             (Some(connection), Stage::Open, Ok(runtime)) if self.can_recover(&connection) => {
                 let mut abandoned = Self::new(self.pool.clone(), connection);
-                abandoned.stage = Stage::Abandoned;
+                (abandoned.stage, abandoned.remains) = (Stage::Abandoned, remains);
                 runtime.spawn(abandoned.rollback());
             }
-            _ => self.pool.release(None),
+            _ => self.pool.release(None, &remains),
         }
     }
 }

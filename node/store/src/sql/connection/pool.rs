@@ -11,7 +11,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
+use super::abandoned::{self, Abandoned};
 use super::handshake::{Connection, Connector};
+use super::lease::Remains;
 use super::{Isolation, LIFETIME_MAX, Lease, Limits, Purpose, within};
 use crate::dsn::Server;
 use crate::error::{DriverError, Fault};
@@ -27,6 +29,12 @@ const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// Maximum backoff after a TLS failure on MySQL, which counts it as an aborted handshake.
 const MYSQL_TLS_BACKOFF_MAX: Duration = Duration::from_secs(30);
 
+/// Interval between checks of whether abandoned sessions have ended.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Longest wait for another commit to finish. The server ends a transaction that is idle for 3 s.
+const ADMISSION_LIMIT: Duration = Duration::from_secs(2);
+
 /// A pool. Cloning is cheap.
 #[derive(Debug, Clone)]
 pub(crate) struct Pool(Arc<Shared>);
@@ -37,6 +45,7 @@ struct Shared {
     /// Requests queue here in order; only the first one waits for `changed`.
     queue: tokio::sync::Mutex<()>,
     changed: Notify,
+    commit_ended: Notify,
     state: Mutex<State>,
 }
 
@@ -45,6 +54,10 @@ struct State {
     /// With the time of their release. The newest is used first, so that surplus connections expire.
     idle: Vec<(Connection, Instant)>,
     leased: u32,
+    /// Leases whose `COMMIT` has been admitted.
+    committing: u32,
+    abandoned: Abandoned,
+    checker: Checker,
     /// The current maximum size.
     limit: u32,
     connecting: bool,
@@ -56,9 +69,35 @@ struct State {
     closed: bool,
 }
 
+/// The task that checks the abandoned sessions.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Checker {
+    #[default]
+    Stopped,
+    Running,
+    /// It gets the next connection, so that a busy pool regains its places.
+    Acquiring,
+}
+
+/// What a connection is acquired for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Use {
+    Request,
+    Check,
+}
+
 impl State {
+    /// How many more connections may be leased. If all places are abandoned, the check gets one connection beyond the limit.
+    fn room(&self, purpose: Use) -> u32 {
+        let abandoned = match purpose {
+            Use::Request => self.abandoned.count(),
+            Use::Check => self.abandoned.count().min(self.limit.saturating_sub(1)),
+        };
+        self.limit.saturating_sub(self.leased + abandoned)
+    }
+
     fn close_surplus(&mut self) {
-        let kept = self.limit.saturating_sub(self.leased) as usize;
+        let kept = self.room(Use::Check) as usize;
         for (connection, _) in self.idle.drain(..self.idle.len().saturating_sub(kept)) {
             close_later(connection);
         }
@@ -79,6 +118,7 @@ impl Pool {
             connector: Connector::new(server, limits, purpose),
             queue: tokio::sync::Mutex::default(),
             changed: Notify::new(),
+            commit_ended: Notify::new(),
             state: Mutex::new(State {
                 limit: limits.connections,
                 ..State::default()
@@ -117,7 +157,7 @@ impl Pool {
         let wait = async {
             let _first = self.0.queue.lock().await;
             loop {
-                if let Some(lease) = self.try_acquire(requested)? {
+                if let Some(lease) = self.try_acquire(requested, Use::Request)? {
                     return Ok(lease);
                 }
                 // Also wakes up when a backoff has passed.
@@ -129,7 +169,7 @@ impl Pool {
     }
 
     /// Takes an idle connection, or starts to open one.
-    fn try_acquire(&self, requested: Instant) -> Result<Option<Lease>, DriverError> {
+    fn try_acquire(&self, requested: Instant, purpose: Use) -> Result<Option<Lease>, DriverError> {
         let mut state = self.state();
         if state.closed {
             return Err(DriverError::new(
@@ -137,7 +177,9 @@ impl Pool {
                 "the connection pool is closed",
             ));
         }
-        if let Some((connection, _)) = state.idle.pop() {
+        let has_room =
+            state.room(purpose) > 0 && (purpose == Use::Check || state.checker != Checker::Acquiring);
+        if has_room && let Some((connection, _)) = state.idle.pop() {
             state.leased += 1;
             return Ok(Some(Lease::new(self.clone(), connection)));
         }
@@ -151,7 +193,7 @@ impl Pool {
                 return Ok(None);
             }
         }
-        if !state.connecting && state.leased < state.limit {
+        if has_room && !state.connecting {
             state.connecting = true;
             if !std::mem::replace(&mut state.sweeping, true) {
                 tokio::spawn(sweep(Arc::downgrade(&self.0)));
@@ -168,8 +210,86 @@ impl Pool {
             Some(failure) if state.leased == 0 || failure.error.is_connect_timeout() => failure.error.clone(),
             Some(failure) => DriverError::new(Fault::Connection, failure.error.to_string()),
             None if state.connecting && state.leased == 0 => self.connector().timed_out(),
-            None => DriverError::new(Fault::Timeout, "all pooled connections are in use"),
+            None => {
+                let stalled = state.abandoned.stalled_commit(self.connector().limits.statement);
+                let reason = match state.abandoned.wait() {
+                    Some(wait) => format!(
+                        "all pooled connections are in use; abandoned statements still run on the server ({wait})"
+                    ),
+                    None => "all pooled connections are in use".to_owned(),
+                };
+                stalled.unwrap_or_else(|| DriverError::new(Fault::Timeout, reason))
+            }
         }
+    }
+
+    /// Returns an error if the server is still working on a commit that has timed out.
+    pub(super) fn stalled_commit(&self) -> Option<DriverError> {
+        self.state()
+            .abandoned
+            .stalled_commit(self.connector().limits.statement)
+    }
+
+    /// Waits until a `COMMIT` may be sent. Commits can hang, so they never take the last place, which then serves reads.
+    pub(super) async fn admit_commit(&self) -> Result<(), DriverError> {
+        let wait = async {
+            loop {
+                let ended = self.0.commit_ended.notified();
+                {
+                    let mut state = self.state();
+                    if state.committing + state.abandoned.commits() < state.limit.saturating_sub(1).max(1) {
+                        state.committing += 1;
+                        return true;
+                    }
+                    if state.committing == 0 {
+                        return false;
+                    }
+                }
+                ended.await;
+            }
+        };
+        if within(ADMISSION_LIMIT, wait).await == Some(true) {
+            return Ok(());
+        }
+        let busy = || DriverError::new(Fault::Contention, "earlier commits have not finished");
+        Err(self.stalled_commit().unwrap_or_else(busy))
+    }
+
+    /// Asks the server which abandoned sessions are still busy, and frees the places of the others.
+    async fn check_abandoned(&self) {
+        let requested = Instant::now();
+        self.state().checker = Checker::Acquiring;
+        let acquired = loop {
+            match self.try_acquire(requested, Use::Check).transpose() {
+                Some(acquired) => break acquired,
+                None => tokio::time::sleep(BACKOFF_MIN / 10).await,
+            }
+        };
+        let ids = {
+            let mut state = self.state();
+            state.checker = Checker::Running;
+            state.abandoned.ids()
+        };
+        self.0.changed.notify_one();
+        let response = match acquired {
+            Ok(mut lease) => {
+                lease
+                    .query(abandoned::query(self.connector().is_mysql(), &ids))
+                    .await
+            }
+            Err(_) => return self.state().abandoned.forget_waits(),
+        };
+        let mut state = self.state();
+        match response {
+            Ok(response) => state.abandoned.update(ids.len(), &abandoned::busy(&response)),
+            // Otherwise the places would be lost for good.
+            Err(error) if matches!(error.fault, Fault::Denied | Fault::Other) => {
+                tracing::warn!(%error, "cannot list the server's sessions; abandoned ones are not counted");
+                state.abandoned.update(ids.len(), &[]);
+            }
+            Err(_) => state.abandoned.forget_waits(),
+        }
+        self.0.changed.notify_one();
     }
 
     async fn connect(self) {
@@ -199,9 +319,21 @@ impl Pool {
     }
 
     /// Ends a lease. `connection` is absent if it was discarded.
-    pub(super) fn release(&self, connection: Option<Connection>) {
+    pub(super) fn release(&self, connection: Option<Connection>, remains: &Remains) {
         let mut state = self.state();
         state.leased -= 1;
+        if remains.commit_sent.is_some() {
+            state.committing -= 1;
+            self.0.commit_ended.notify_waiters();
+        }
+        let mut starts_checker = false;
+        if let (None, Some(session)) = (&connection, remains.session) {
+            state.abandoned.add(session, remains.commit_sent);
+            starts_checker = state.checker == Checker::Stopped;
+            if starts_checker {
+                state.checker = Checker::Running;
+            }
+        }
         if let Some(connection) = connection {
             let is_retired = state.retired.is_some_and(|retired| connection.opened <= retired);
             if state.closed || is_retired || connection.opened.elapsed() > LIFETIME_MAX {
@@ -210,6 +342,10 @@ impl Pool {
                 state.idle.push((connection, Instant::now()));
                 state.close_surplus();
             }
+        }
+        drop(state);
+        if starts_checker && let Ok(runtime) = Handle::try_current() {
+            runtime.spawn(Box::pin(check(Arc::downgrade(&self.0))));
         }
         self.0.changed.notify_one();
     }
@@ -249,6 +385,22 @@ impl Pool {
 pub(super) fn close_later(connection: Connection) {
     if let Ok(runtime) = Handle::try_current() {
         runtime.spawn(connection.driver.close());
+    }
+}
+
+/// Checks the abandoned sessions until none is left or the pool is closed.
+async fn check(shared: Weak<Shared>) {
+    while let Some(pool) = shared.upgrade().map(Pool) {
+        pool.check_abandoned().await;
+        {
+            let mut state = pool.state();
+            if state.closed || state.abandoned.count() == 0 {
+                state.checker = Checker::Stopped;
+                return;
+            }
+        }
+        drop(pool);
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 

@@ -108,6 +108,14 @@ impl Settings {
             "keepalivescount" => self.set_keepalive("tcp_keepalives_count", parameter)?,
             "tcpusertimeout" => self.set_keepalive("tcp_user_timeout", parameter)?,
             "clientencoding" => parameter.one_of(&["UTF8", "UTF-8", "auto"])?,
+            // Merely turning these off would leave the server unauthenticated.
+            "channelbinding" | "gssencmode" if value.eq_ignore_ascii_case("require") => {
+                return Err(format!(
+                    "parameter {}=require is not supported; remove it and set sslmode=verify-full, which authenticates the \
+                     server by its certificate",
+                    parameter.name
+                ));
+            }
             "channelbinding" | "gssencmode" => parameter.one_of(&["disable", "prefer"])?,
             "loadbalancehosts" => parameter.one_of(&["disable"])?,
             "sslnegotiation" => parameter.one_of(&["postgres"])?,

@@ -108,7 +108,12 @@ fn unsupported_parameters_are_rejected_without_their_values() {
         ("postgres://h/d?Passwd=CANARY", "unsupported parameter Passwd"),
         ("postgres://h/d?password=a&CANARY=b", "unsupported parameter ***"),
         ("postgres://h/d?password=a&CANARY", "has no value"),
-        ("postgres://h/d?channel_binding=require", "disable or prefer"),
+        (
+            "postgres://h/d?sslmode=require&channel_binding=require",
+            "set sslmode=verify-full",
+        ),
+        ("postgres://h/d?gssencmode=require", "set sslmode=verify-full"),
+        ("postgres://h/d?channel_binding=CANARY", "disable or prefer"),
         ("postgres://h/d?sslrootcert=system&sslmode=require", "verify-full"),
         ("postgres://h/d?target_session_attrs=CANARY", "read-write"),
         ("postgres://a,b,c/d?port=1,2", "one port per host"),

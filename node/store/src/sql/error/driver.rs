@@ -37,6 +37,10 @@ pub(crate) enum Fault {
     ReadOnly,
     /// The engine ended the statement after its limit, or no connection came free.
     Timeout,
+    /// Not sent, because an earlier commit is still waiting on the server.
+    Stalled,
+    /// The server speaks the protocol, but cannot hold a partition.
+    Unsupported,
     /// Login or a right was refused.
     Denied,
     /// No space left.
