@@ -64,8 +64,13 @@ impl Keys {
         format!("{}sweeper", self.prefix)
     }
 
-    /// A new name for a connection's transaction counter.
-    pub(super) fn counter(&self) -> String {
+    /// The number of transactions on a node's current connection.
+    pub(super) fn counter(&self, node: &str) -> String {
+        format!("{}transactions:{node}", self.prefix)
+    }
+
+    /// A new key for trying commands.
+    pub(super) fn scratch(&self) -> String {
         format!("{}connection:{:016x}", self.prefix, random::number())
     }
 

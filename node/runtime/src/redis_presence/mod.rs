@@ -5,6 +5,7 @@
 
 mod keys;
 mod registry;
+mod resets;
 mod server;
 mod task;
 

@@ -15,8 +15,6 @@ use tokio::time::Instant;
 
 /// Sessions per step of a sweep or scan.
 const PAGE: usize = 1_000;
-/// Lifetime of a connection's transaction counter. It exceeds the longest timeout.
-const COUNTER_TTL_MS: u64 = 120_000;
 /// Interval between sweeps in the whole cluster.
 pub(super) const SWEEP_INTERVAL_MS: u64 = 1_000;
 
@@ -57,7 +55,8 @@ pub(super) struct Registry {
     keys: Arc<Keys>,
     timeout: Duration,
     duration: Histogram,
-    /// A key that every transaction increments, so that a flush or a rollback shows as an unexpected value.
+    /// A key that every transaction increments, so that a flush or a rollback shows as an unexpected value. It has no
+    /// expiry, so that no `volatile-*` policy evicts it.
     counter: String,
     transactions: u64,
     has_lost_data: bool,
@@ -70,11 +69,12 @@ impl Registry {
     pub(super) async fn open(
         connection: MultiplexedConnection,
         keys: Arc<Keys>,
+        node: &NodeName,
         timeout: Duration,
     ) -> RedisResult<Self> {
         let mut registry = Self {
             connection,
-            counter: keys.counter(),
+            counter: keys.counter(node.as_str()),
             keys,
             timeout,
             duration: histogram(&names::PRESENCE_REDIS_DURATION),
@@ -82,7 +82,8 @@ impl Registry {
             has_lost_data: false,
             clock: (0, Instant::now()),
         };
-        let (key, mut pipe) = (registry.keys.counter(), redis::pipe());
+        let (key, mut pipe) = (registry.keys.scratch(), redis::pipe());
+        pipe.cmd("SET").arg(&registry.counter).arg(0);
         // In this order, each type's key is empty again before the next type uses it.
         for line in [
             "HSET 0 0",
@@ -325,10 +326,6 @@ impl Registry {
     /// Runs the commands atomically, and checks the counter and reads the clock in the same transaction.
     async fn commit(&mut self, mut pipe: Pipeline, size: usize) -> RedisResult<Responses> {
         pipe.atomic().cmd("INCR").arg(&self.counter).cmd("TIME");
-        pipe.cmd("PEXPIRE")
-            .arg(&self.counter)
-            .arg(COUNTER_TTL_MS)
-            .ignore();
         let mut span = Span::root(&names::PRESENCE_REDIS, Kind::Client);
         span.set(attribute(&names::DB_SYSTEM_NAME, "redis"));
         let size = i64::try_from(size).unwrap_or(i64::MAX);

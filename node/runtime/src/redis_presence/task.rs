@@ -1,6 +1,7 @@
 //! The task that owns the Redis connection: batching, sweeps, fallback and reconnection.
 
 use super::registry::{Operation, Registry, SWEEP_INTERVAL_MS};
+use super::resets::Resets;
 use super::server::{Target, explain};
 use super::{Inputs, Keys, Request};
 use crate::board::{Board, Effect, Place};
@@ -56,6 +57,7 @@ struct Task {
     missed_removals: VecDeque<Registration>,
     is_connected: Arc<AtomicBool>,
     resets: Counter,
+    recent_resets: Resets,
 }
 
 /// Runs until the process ends.
@@ -74,6 +76,7 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
         missed_removals: VecDeque::new(),
         is_connected,
         resets: counter(&names::PRESENCE_REDIS_RESETS),
+        recent_resets: Resets::default(),
     };
     task.resets.add(0, &[]);
     // Requests wait for the first attempt, and for the one after a change of the URL.
@@ -106,7 +109,7 @@ async fn connect(parts: &Parts) -> Result<Connection, Report> {
     let timeout = Duration::from_millis(parts.config.timeout_millis);
     let target = Target::read(&parts.config).await?;
     let (connection, address) = target.connect(timeout).await?;
-    let opened = Registry::open(connection, Arc::clone(&parts.keys), timeout).await;
+    let opened = Registry::open(connection, Arc::clone(&parts.keys), &parts.name, timeout).await;
     Ok(Connection {
         registry: opened.map_err(|error| explain(&address, error))?,
         target,
@@ -119,7 +122,7 @@ impl Task {
     async fn use_redis(&mut self, mut connection: Connection) -> Result<(), Report> {
         self.post(StoreEvent::Reset(StoreKind::External), None);
         self.is_connected.store(true, Ordering::Relaxed);
-        self.parts.board.clear(&Place::Presence);
+        self.report_resets();
         tracing::info!(server = connection.address, "using Redis as the presence store");
         let served = self.serve(&mut connection.registry, &connection.target).await;
         served.map_err(|error| explain(&connection.address, error))
@@ -145,6 +148,7 @@ impl Task {
                 if current.is_ok_and(|current| current != *target) {
                     return Ok(());
                 }
+                self.report_resets();
                 is_sweeping |= registry.claim_sweep().await?;
                 tick = Instant::now() + Duration::from_millis(SWEEP_INTERVAL_MS);
             }
@@ -201,18 +205,28 @@ impl Task {
         Ok(())
     }
 
-    fn report_data_loss(&self, registry: &mut Registry) {
+    fn report_data_loss(&mut self, registry: &mut Registry) {
         if registry.take_data_loss() {
             tracing::warn!("Redis has lost presence data; heartbeats will restore it");
-            self.resets.add(1, &[]);
+            self.count_reset();
             self.post(StoreEvent::Reset(StoreKind::External), None);
         }
+    }
+
+    fn count_reset(&mut self) {
+        self.resets.add(1, &[]);
+        self.recent_resets.record(Instant::now());
+    }
+
+    fn report_resets(&self) {
+        let report = self.recent_resets.report(Instant::now());
+        self.parts.board.observe(Place::Presence, Effect::Told, report);
     }
 
     fn fall_back(&mut self, report: Report) {
         self.parts.board.raise(Place::Presence, Effect::Told, report);
         if self.is_connected.swap(false, Ordering::Relaxed) {
-            self.resets.add(1, &[]);
+            self.count_reset();
             self.post(StoreEvent::Reset(StoreKind::Embedded), None);
         }
         for (operation, reply) in std::mem::take(&mut self.batch) {

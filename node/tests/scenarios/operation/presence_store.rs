@@ -228,6 +228,31 @@ async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn eviction_resets_nothing_and_repeated_flushes_are_reported() {
+    let redis = Redis::start(&["--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl"]).unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.use_redis(&redis.url());
+    cluster.run_all().await;
+    await_metric(&cluster, "tim_presence_redis_connected_ratio 1").await;
+    // Another application fills the memory with values that outlive any key of the node that has an expiry.
+    let value = "x".repeat(100_000);
+    for number in 0..60 {
+        redis
+            .command(&["SET", &format!("other:{number}"), &value, "EX", "3600"])
+            .unwrap();
+    }
+    assert!(redis.command(&["KEYS", "other:*"]).unwrap().lines().count() < 60);
+    cluster.register(0, "alice").await;
+    let _alice = cluster.login(0, "alice").await;
+    await_account_keys(&redis, 1).await;
+    for resets in 0..3 {
+        await_metric(&cluster, &format!("tim_presence_redis_resets_total {resets}")).await;
+        redis.command(&["FLUSHALL"]).unwrap();
+    }
+    await_status(&cluster, "TIM-N180", "3 times").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 2).await;
