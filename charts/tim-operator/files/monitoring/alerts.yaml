@@ -82,6 +82,15 @@ groups:
       description: '{{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }} cannot use Redis.'
       runbook: docs/how-to/alerts.md#timpresenceredisfallback
 
+  - alert: TimPresenceRedisResets
+    expr: max by (namespace, timcluster) (increase(tim_presence_redis_resets_total{job="tim-node"}[15m])) > 5
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The presence store in Redis is reset repeatedly.
+      description: 'A node of {{ $labels.namespace }}/{{ $labels.timcluster }} saw about {{ $value | printf "%.0f" }} resets in 15 minutes.'
+      runbook: docs/how-to/alerts.md#timpresenceredisresets
+
   - alert: TimLoginErrors
     expr: |-
       sum by (namespace, timcluster) (rate(tim_login_duration_seconds_count{job="tim-node", tim_login_outcome=~"busy|failed"}[5m]))
@@ -292,6 +301,24 @@ groups:
       summary: Webhook events are being lost.
       description: '{{ $labels.namespace }}/{{ $labels.timcluster }} dropped about {{ $value | printf "%.0f" }} webhook events in 15 minutes.'
       runbook: docs/how-to/alerts.md#timwebhookeventsdropped
+
+  - alert: TimPushFailing
+    expr: max by (namespace, timcluster, tim_push_provider) (tim_push_failing{job="tim-node"}) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Push notifications fail.
+      description: '{{ $labels.namespace }}/{{ $labels.timcluster }} cannot send notifications through {{ $labels.tim_push_provider }}.'
+      runbook: docs/how-to/alerts.md#timpushfailing
+
+  - alert: TimAttachmentStoreDown
+    expr: count by (namespace, timcluster) (tim_attachment_store_up_ratio{job="tim-node"} == 0) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The attachment store is unusable.
+      description: '{{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }} cannot write, read or delete attachments.'
+      runbook: docs/how-to/alerts.md#timattachmentstoredown
 
   - alert: TimCertificateExpiring
     expr: |-

@@ -338,6 +338,22 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimPresenceRedisFallback", namespace="n", timcluster="chat"}', value: 1}
 
+- name: Redis is reset every minute, but not a single failover
+  interval: 1m
+  input_series:
+  - series: 'tim_presence_redis_resets_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+1x20
+  - series: 'tim_presence_redis_resets_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x3 2x16
+  promql_expr_test:
+  - expr: *node
+    eval_time: 9m
+    exp_samples: []
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimPresenceRedisResets", namespace="n", timcluster="chat"}', value: 1}
+
 - name: a data centre is lost, but not one that restarts
   interval: 1m
   input_series:
@@ -470,6 +486,38 @@ tests:
     eval_time: 62m
     exp_samples:
     - {labels: '{alertname="TimWebhookEventsDropped", namespace="n", timcluster="chat"}', value: 1}
+
+- name: a push provider keeps failing, but not one that recovers
+  interval: 1m
+  input_series:
+  - series: 'tim_push_failing{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_push_provider="apns"}'
+    values: 1x11
+  - series: 'tim_push_failing{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_push_provider="apns"}'
+    values: 1x8 0x2
+  promql_expr_test:
+  - expr: *node
+    eval_time: 9m
+    exp_samples: []
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimPushFailing", namespace="n", timcluster="chat", tim_push_provider="apns"}', value: 1}
+
+- name: the attachment store is down, but not one that restarts
+  interval: 1m
+  input_series:
+  - series: 'tim_attachment_store_up_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x6
+  - series: 'tim_attachment_store_up_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x3 1x2
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimAttachmentStoreDown", namespace="n", timcluster="chat"}', value: 1}
 
 - name: certificates with 1, 13 and 15 days left
   interval: 1m

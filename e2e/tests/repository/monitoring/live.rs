@@ -2,7 +2,7 @@
 //!
 //! The operator needs Kubernetes, so this process exports the operator's metrics from their definitions instead.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,6 +19,7 @@ use tim_client::wire::Encoding;
 use tim_client::{Client, Confirm, Credentials, Events, Options, Server, ensure_account};
 use tim_telemetry::names::{METRICS, MetricKind};
 use tim_test_support::database::Redis;
+use tim_test_support::push::PushReceiver;
 use tim_test_support::{Progress, free_port};
 
 use super::prometheus::Prometheus;
@@ -34,7 +35,7 @@ struct Node {
 }
 
 impl Node {
-    fn start(webhook_url: &str, redis_url: &str) -> Result<Self> {
+    fn start(webhook_url: &str, redis_url: &str, vapid_key: &Path) -> Result<Self> {
         let node = Self {
             directory: tempfile::tempdir()?,
         };
@@ -50,6 +51,7 @@ impl Node {
                 "accounts": {"allow_non_friend_messages": true, "passwords": {"memory_kib": 64, "iterations": 1}},
                 "sessions": {"confirm_timeout_millis": 500, "commands_off": [HISTORY_COMMAND]},
                 "webhooks": {"url": webhook_url, "secret_file": secret},
+                "push": {"web": {"key_file": vapid_key, "subject": "mailto:admin@chat.test", "hosts": []}},
             }},
         });
         let cluster = |name: &str, spec: Value| json!({"apiVersion": tim_crds::API_VERSION, "kind": "TimCluster", "metadata": {"name": name}, "spec": spec});
@@ -296,7 +298,12 @@ async fn check(prometheus: &Prometheus, queries: &mut Vec<Query>) -> Result<Vec<
 async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     let mocks = start_mocks().await?;
     let redis = Redis::start(&[])?;
-    let node = Node::start(&format!("http://{mocks}/webhook"), &redis.url())?;
+    let push = PushReceiver::start().await?;
+    let node = Node::start(
+        &format!("http://{mocks}/webhook"),
+        &redis.url(),
+        &push.file("vapid.pem"),
+    )?;
     let status: Value =
         serde_json::from_slice(&node.tim(&["status", "chat", "--wait-for=healthy", "--output=json"])?)?;
     let admin = text(&status["nodes"][0]["adminUrl"]).trim_start_matches("http://");
