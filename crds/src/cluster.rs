@@ -9,6 +9,7 @@ mod metadata;
 mod network;
 mod pod;
 mod presence;
+mod rollout;
 mod route;
 mod status;
 mod storage;
@@ -29,6 +30,9 @@ pub use network::{
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
 pub use presence::{Presence, Redis, UrlSecret};
+pub use rollout::{
+    Canary, CanaryStatus, MaintenanceWindow, MessageTotals, Rollout, RolloutStatus, WaitStatus, Weekday,
+};
 pub use route::{GatewayReference, HttpRoute, Ingress};
 pub use status::{
     Certificates, ClusterPhase, DrainStatus, LayoutPlan, NodeState, NodeStatus, PartitionRange, Partitions,
@@ -184,6 +188,10 @@ pub struct TimClusterSpec {
     /// Connection draining before a node stops.
     #[serde(default)]
     pub drain: Drain,
+
+    /// The pace of rolling updates. By default, each node follows as soon as the previous one is ready.
+    #[serde(default, skip_serializing_if = "Rollout::is_empty")]
+    pub rollout: Rollout,
 
     /// PodDisruptionBudget settings.
     #[serde(default)]

@@ -35,6 +35,10 @@ pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
 /// Of the user: a changed value is a rolling restart.
 pub const ANNOTATION_RESTART: &str = "timcluster.io/restart";
+/// Of the user: a revision whose rolling update continues whatever its canary shows.
+pub const ANNOTATION_PROMOTE: &str = "timcluster.io/promote";
+/// Set by `tim replace` or the user: `NODE/UID` or `NODE/UID/force`, with the UID of the node's volume claim.
+pub const ANNOTATION_REPLACE: &str = "timcluster.io/replace";
 /// Set by `tim rotate` or the user: the operator appends storage keys until there are this many.
 pub const ANNOTATION_STORAGE_KEY: &str = "timcluster.io/storage-key-generation";
 /// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and removes it.

@@ -74,6 +74,10 @@
 - name: static S3 credentials without their Secret
   message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others"
   spec: {attachments: {s3: {bucket: b}}}
+- name: maintenance window at an impossible time
+  local: (is "24:00")
+  server: spec.rollout.maintenanceWindows[0].start in body should match
+  spec: {rollout: {maintenanceWindows: [{start: "24:00", durationMinutes: 60}]}}
 - name: a label that the operator sets
   message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by"
   spec: {commonMetadata: {labels: {app.kubernetes.io/instance: other}}}

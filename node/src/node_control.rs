@@ -99,6 +99,8 @@ impl Control {
             n_sessions: status.sessions,
             messages_per_second: status.messages_per_second,
             ack_p99_milliseconds: status.ack_p99_milliseconds,
+            n_messages_stored: status.messages_stored,
+            n_messages_failed: status.messages_failed,
             map: Some(api::PartitionMap {
                 version: status.partitions.version,
                 ranges: ranges.collect(),

@@ -48,6 +48,10 @@ pub(crate) struct Status {
     pub(crate) messages_per_second: f64,
     /// What 99 of 100 of them took at most, in milliseconds; null if there were none.
     pub(crate) ack_p99_milliseconds: Option<f64>,
+    /// Messages stored since the start.
+    pub(crate) messages_stored: u64,
+    /// Messages that failed with a server error since the start.
+    pub(crate) messages_failed: u64,
     /// Conversations whose home this node is and which are loaded.
     pub(crate) homes: u64,
     /// The formats that the cluster and this node use.
@@ -275,6 +279,8 @@ impl Status {
             connections: node.edge.admission.taken() as u64,
             messages_per_second: recent.per_second,
             ack_p99_milliseconds: recent.p99_milliseconds,
+            messages_stored: node.metrics.stored.load(Ordering::Relaxed),
+            messages_failed: node.metrics.failed.load(Ordering::Relaxed),
             homes: node.engine.figures.homes.load(Ordering::Relaxed),
             feature_level: feature_levels(node),
             storage_key: node.rotation.status(&node.databases),

@@ -61,6 +61,7 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
             workload::delete(context, cluster, uid, workload::Nodes::Delete).await
         }
         Action::GrowVolume { node, size } => workload::grow_volume(context, cluster, node, size).await,
+        Action::DeleteVolume { node, uid } => workload::delete_volume(context, cluster, node, uid).await,
         Action::Drain {
             node,
             uid,

@@ -26,7 +26,7 @@ use tim_plan::action::ObjectId;
 use tim_plan::databases::Usage;
 use tim_plan::layout::step_number;
 use tim_plan::objects::Desired;
-use tim_plan::observed::{Kubernetes, Node, Observed, RepartitionSummary, Volume};
+use tim_plan::observed::{Kubernetes, Node, Observed, RESTART_SUFFIX, RepartitionSummary, Volume};
 use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, names, objects};
 
@@ -150,6 +150,9 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
             .filter(|(_, pod)| pods::is_pending(pod))
             .map(|(name, pod)| (name.clone(), pods::pending_reason(pod, warning(pod.uid()))))
             .collect(),
+        terminating: pods()
+            .filter_map(|(name, pod)| Some((name.clone(), pods::termination(pod)?)))
+            .collect(),
         mounted,
     }
 }
@@ -189,7 +192,7 @@ async fn nodes(
             let mut set = snapshot.stateful_set.iter();
             if set.any(|set| pods::restart_is_requested(pod, set, configured_since)) {
                 // The planner replaces every node whose revision differs from the desired one.
-                node.revision.push_str("-restart");
+                node.revision.push_str(RESTART_SUFFIX);
             }
             Some(node)
         })
@@ -226,6 +229,8 @@ fn volume(claim: &PersistentVolumeClaim) -> Option<Volume> {
         ) && condition.status == "True"
     });
     Some(Volume {
+        uid: claim.uid()?,
+        deleting: claim.metadata.deletion_timestamp.is_some(),
         requested_size: requests.get("storage")?.0.clone(),
         capacity: status.and_then(|status| Some(status.capacity.as_ref()?.get("storage")?.0.clone())),
         expansion_error: error.map(|error| error.message.clone().unwrap_or_else(|| error.type_.clone())),

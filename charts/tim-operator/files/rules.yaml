@@ -21,9 +21,10 @@ clusters:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
+# A claim is deleted only on request, by `kubectl tim replace`.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [list, watch, patch]
+  verbs: [list, watch, patch, delete]
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupSummary, DataCenterStatus, FederationStatus, StorageKeyStatus};
+use super::{BackupSummary, DataCenterStatus, FederationStatus, RolloutStatus, StorageKeyStatus, WaitStatus};
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -61,6 +61,13 @@ pub struct TimClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub update_revision: Option<String>,
+    /// Progress of a rolling update that `spec.rollout` paces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
+    /// What the operator is waiting for, with deadlines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub waits: Vec<WaitStatus>,
     /// Standard Kubernetes status conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

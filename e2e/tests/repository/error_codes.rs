@@ -56,7 +56,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Expressions with a mark and no code: file, part of the expression, and why that is right.
-const NEED_NONE: [(&str, &str, &str); 45] = [
+const NEED_NONE: [(&str, &str, &str); 46] = [
     (
         "node/edge/src/attachments.rs",
         "StatusCode::",
@@ -216,6 +216,11 @@ const NEED_NONE: [(&str, &str, &str); 45] = [
         "Degraded and Ready say why, with a code",
     ),
     (CONDITIONS, r#""Blocked""#, "Ready says by what, with a code"),
+    (
+        CONDITIONS,
+        r#""ElectingLeader""#,
+        "nodes report a code if it lasts",
+    ),
     (CONDITIONS, r#""Working""#, "work goes on"),
     (
         CONDITIONS,
@@ -240,7 +245,7 @@ pub(crate) struct Source {
 }
 
 /// Every file below, as path relative to the root.
-fn files(folder: &Path, wanted: &dyn Fn(&Path) -> bool, found: &mut Vec<PathBuf>) {
+pub(crate) fn files(folder: &Path, wanted: &dyn Fn(&Path) -> bool, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         if path.is_dir() {

@@ -6,6 +6,7 @@ use crate::recent::{Recent, RecentFigures};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_core::conversation::Operation;
 use tim_core::id::DatabaseName;
@@ -46,6 +47,10 @@ pub struct Metrics {
     pub repair_duration: Histogram,
     /// Messages answered as stored, from the frame to its answer.
     pub recent: Recent,
+    /// The number of those messages since the start.
+    pub stored: AtomicU64,
+    /// Messages rejected since the start because of overload or a database error.
+    pub failed: AtomicU64,
     pub unconfirmed: unconfirmed::Unconfirmed,
     commits: RwLock<HashMap<DatabaseName, Arc<Recent>>>,
     direct: [KeyValue; 1],
@@ -85,6 +90,8 @@ impl Default for Metrics {
             lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
             repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
             recent: Recent::new(Instant::now()),
+            stored: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
             unconfirmed: unconfirmed::Unconfirmed::default(),
             commits: RwLock::default(),
             direct: [attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "direct")],
@@ -116,6 +123,7 @@ impl Metrics {
         let took = now.saturating_duration_since(since);
         self.ack_duration.record(took.as_secs_f64(), &[]);
         self.recent.record(took, now);
+        self.stored.fetch_add(1, Ordering::Relaxed);
     }
 
     /// A group commit has succeeded.
@@ -220,12 +228,27 @@ impl Metrics {
     /// A message was refused with a wire code.
     pub fn rejected_with(&self, error_type: &'static str) {
         self.rejected.add(1, &[attribute(&names::ERROR_TYPE, error_type)]);
+        // The errors of the alert TimMessageErrors.
+        let server_errors = ["storage_", "database_", "fence_refused", "node_overloaded"];
+        if server_errors.iter().any(|prefix| error_type.starts_with(prefix)) {
+            self.failed.fetch_add(1, Ordering::Relaxed);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_server_errors_count_as_failed_messages() {
+        let metrics = Metrics::default();
+        metrics.acknowledged(Instant::now());
+        for error_type in ["storage_unavailable", "node_overloaded", "not_a_pusher"] {
+            metrics.rejected_with(error_type);
+        }
+        assert_eq!((metrics.stored.into_inner(), metrics.failed.into_inner()), (1, 2));
+    }
 
     #[test]
     fn commits_are_timed_by_database() {

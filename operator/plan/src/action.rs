@@ -59,6 +59,13 @@ pub enum Action {
         /// Wanted size, as in `spec.storage.size`.
         size: String,
     },
+    /// Delete the volume of a node. It goes once the node's pod has, and the workload creates a new one.
+    DeleteVolume {
+        /// Name of the node.
+        node: String,
+        /// Of the observed claim.
+        uid: String,
+    },
     /// Ask a node to drain, or to go on draining: it ends when nobody asks any more.
     Drain {
         /// Name of the node.
@@ -127,6 +134,10 @@ pub enum DeleteReason {
     Broken,
     /// Its drain took longer than it may, and `drain.onTimeout` is Force.
     DrainTimeout,
+    /// Its volume is being replaced.
+    NewVolume,
+    /// An administrator has declared its machine lost, so the deletion does not wait for the kubelet.
+    Lost,
 }
 
 /// The Secrets that the operator makes.

@@ -11,9 +11,12 @@ mod facts;
 mod federation;
 mod layout;
 mod problems;
+mod replacement;
+mod rollout;
 mod status;
 mod storage_key;
 mod volumes;
+mod waits;
 mod workload;
 
 use std::time::Duration;
@@ -28,7 +31,7 @@ use crate::{
     steps,
 };
 pub use disruption::Focus;
-use problems::Problem;
+use problems::{Area, Problem};
 
 /// When to look again while something is under way.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);
@@ -52,8 +55,12 @@ pub struct Plan {
 #[derive(Debug, Default)]
 struct Work {
     focus: Option<Focus>,
-    /// What a step waits for, in words.
-    waiting: Option<String>,
+    /// What the steps wait for.
+    waits: Vec<waits::Wait>,
+    /// What `spec.rollout` allows.
+    rollout: rollout::Outcome,
+    /// The requested replacement of a node and its volume.
+    replacement: Option<replacement::Replacement>,
     /// Why the rolling update is on hold.
     deferred: Option<Report>,
     /// Progress towards a declared layout.
@@ -66,12 +73,22 @@ struct Work {
 pub fn plan(observed: &Observed) -> Plan {
     let intent = Intent::of(observed);
     let observed = &*crate::intent::with_current_revisions(observed, &intent);
-    let problems = problems::find(observed, &intent);
+    let observed = &*facts::without_surplus_lost_nodes(observed, &intent);
+    let mut problems = problems::find(observed, &intent);
+    let blocked = problems.iter().any(|problem| problem.blocks);
     let mut work = Work {
-        layout: layout::plan(observed, problems.iter().any(|problem| problem.blocks)),
+        layout: layout::plan(observed, blocked),
+        rollout: rollout::assess(observed, &intent),
         backup: backup::schedule(observed, &intent),
         ..Work::default()
     };
+    let stalling = |report| Problem::stalling(Area::Nodes, report);
+    problems.extend(work.rollout.failure.clone().map(stalling));
+    match replacement::assess(observed, &intent, blocked) {
+        Ok(replacement) => work.replacement = replacement,
+        // First, because `tim replace` looks for it in the conditions.
+        Err(refusal) => problems.insert(0, stalling(refusal)),
+    }
     let actions = if intent.deleting {
         deletion::plan(observed, &intent)
     } else if intent.paused {
@@ -85,7 +102,12 @@ pub fn plan(observed: &Observed) -> Plan {
         .filter(|(index, _)| !steps::is_stuck(observed, &actions, *index))
         .map(|(_, action)| action.clone())
         .collect();
-    let status = status::build(observed, &intent, &problems, &work, &feasible);
+    let (waits, overdue) = waits::track(observed, &intent, &work);
+    problems.extend(overdue.into_iter().map(stalling));
+    let status = TimClusterStatus {
+        waits,
+        ..status::build(observed, &intent, &problems, &work, &feasible)
+    };
     let busy = !actions.is_empty() || status::is_busy(&status);
     Plan {
         actions,
@@ -115,6 +137,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
         matches!(actions[index], Action::ApplyWorkload { .. }) && steps::is_stuck(observed, &actions, index)
     });
     disruption::plan(observed, intent, blocked || stuck, work, &mut actions);
+    replacement::plan(observed, work, &mut actions);
     workload::remove_lost_voters(observed, intent, work, &mut actions);
     if !written || stuck {
         workload::scale_in(observed, intent, work, &mut actions);

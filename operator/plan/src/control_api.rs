@@ -30,6 +30,9 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         feature_level_max: reply.protocol_version_max,
         feature_level: reply.protocol_version_min,
         storage_key: reply.storage_key,
+        boot_generation: reply.boot_generation,
+        messages_stored: reply.n_messages_stored,
+        messages_failed: reply.n_messages_failed,
         sessions: reply.n_sessions,
         drain: reply.drain.map(|drain| ReportedDrain {
             id: drain.drain_id,
@@ -58,6 +61,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .filter(|federation| federation.serves_directory)
             .map(|federation| federation.peers),
         leader: group.leader,
+        knows_leader: group.leader || group.leader_raft_id != 0,
         voters: group.voters,
         applied_index: group.applied_index,
         open_databases: reply

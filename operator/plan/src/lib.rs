@@ -31,6 +31,7 @@ pub mod ownership;
 pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
+pub mod replace_request;
 pub mod steps;
 pub mod trust;
 

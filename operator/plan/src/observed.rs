@@ -15,6 +15,9 @@ use tim_crds::{
 
 use crate::action::{Action, ObjectId, SecretKind};
 
+/// Appended to the revision of a node for which `kubectl rollout restart` was run.
+pub const RESTART_SUFFIX: &str = "-restart";
+
 /// Everything a plan is made from.
 #[derive(Debug, Clone)]
 pub struct Observed {
@@ -79,6 +82,17 @@ pub struct Kubernetes {
     pub refusal: Option<Warning>,
     /// Why each pending pod has not started, by name.
     pub pending: BTreeMap<String, String>,
+    /// The pods that are Terminating, by name.
+    pub terminating: BTreeMap<String, Termination>,
+}
+
+/// A pod that is being deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Termination {
+    /// The end of its grace period.
+    pub deadline: Timestamp,
+    /// Name of its Kubernetes node.
+    pub machine: String,
 }
 
 /// An action whose last attempt failed.
@@ -220,6 +234,10 @@ pub struct Workload {
 /// The volume of a node. Whether it is deleted is decided by `storage.retain`, which the workload carries out.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Volume {
+    /// Identity of its claim.
+    pub uid: String,
+    /// Whether its claim is being deleted.
+    pub deleting: bool,
     /// The size asked for.
     pub requested_size: String,
     /// The provisioned size, or `None` while the claim is unbound.
@@ -288,6 +306,12 @@ pub struct NodeReport {
     pub feature_level: u32,
     /// Its storage key generations; `None` if its version cannot rotate the key.
     pub storage_key: Option<tim_proto::control::v1::StorageKeyStatus>,
+    /// Changes when its process restarts.
+    pub boot_generation: u64,
+    /// Messages of its clients that were stored since it started.
+    pub messages_stored: u64,
+    /// Messages of its clients that failed with a server error since it started.
+    pub messages_failed: u64,
     /// Sessions it has.
     pub sessions: u64,
     /// Its drain, while there is one.
@@ -300,6 +324,8 @@ pub struct NodeReport {
     pub map_version: u64,
     /// Whether it leads the control group.
     pub leader: bool,
+    /// Whether it knows a leader of the control group.
+    pub knows_leader: bool,
     /// Names of the voters it knows; empty where it knows no group.
     pub voters: Vec<String>,
     /// How far its log of the control group is applied: the higher knows the voters better.

@@ -91,6 +91,11 @@ pub(super) async fn delete(
         DeleteReason::Replaced => ("NodeReplaced", format!("recreating {node} after its drain")),
         DeleteReason::Broken => ("NodeBroken", format!("recreating {node} because it is unhealthy")),
         DeleteReason::DrainTimeout => ("DrainTimeout", format!("{node} exceeded its drain timeout")),
+        DeleteReason::NewVolume => ("VolumeReplaced", format!("recreating {node} with a new volume")),
+        DeleteReason::Lost => (
+            "NodeLost",
+            format!("force-deleting {node}, whose machine was declared lost"),
+        ),
     };
     context
         .events
@@ -98,8 +103,10 @@ pub(super) async fn delete(
         .await;
     context.links.forget(uid);
     context.api_writes.add(1, &[]);
+    let mut parameters = only(Some(uid.to_owned()));
+    parameters.grace_period_seconds = (reason == DeleteReason::Lost).then_some(0);
     let deleted = namespaced::<Pod>(context, cluster)
-        .delete(node, &only(Some(uid.to_owned())))
+        .delete(node, &parameters)
         .await;
     gone(deleted, &format!("delete pod {node}"))
 }

@@ -1,6 +1,6 @@
 //! The StatefulSet and the volumes of its nodes.
 
-use super::objects::{gone, namespaced, remember};
+use super::objects::{gone, namespaced, only, remember};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::observe::Seen;
@@ -113,4 +113,19 @@ pub(super) async fn grow_volume(
         .await
         .map_err(Failure::api(format!("expand {claim}")))?;
     Ok(())
+}
+
+/// Deletes the volume claim of that uid.
+pub(super) async fn delete_volume(
+    context: &Context,
+    cluster: &TimCluster,
+    node: &str,
+    uid: &str,
+) -> Result<(), Failure> {
+    let claim = names::volume_claim(node);
+    context.api_writes.add(1, &[]);
+    let deleted = namespaced::<PersistentVolumeClaim>(context, cluster)
+        .delete(&claim, &only(Some(uid.to_owned())))
+        .await;
+    gone(deleted, &format!("delete {claim}"))
 }

@@ -12,7 +12,7 @@ use tim_crds::labels;
 use tim_plan::action::ObjectId;
 use tim_plan::names;
 use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER, ZONE_VOLUME};
-use tim_plan::observed::{Node, NodePhase, NodeReport, Trouble, Warning};
+use tim_plan::observed::{Node, NodePhase, NodeReport, Termination, Trouble, Warning};
 
 /// Reasons of a waiting container that mean: this image does not start.
 const IMAGE_TROUBLE: [&str; 5] = [
@@ -96,6 +96,15 @@ fn is_ready(pod: &Pod) -> bool {
     conditions
         .iter()
         .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}
+
+/// Returns the deadline and the machine of a pod that is being deleted.
+pub(super) fn termination(pod: &Pod) -> Option<Termination> {
+    let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+    Some(Termination {
+        deadline: pod.metadata.deletion_timestamp.as_ref()?.0,
+        machine: machine.unwrap_or("no machine").to_owned(),
+    })
 }
 
 /// Returns whether the pod's containers have yet to start.

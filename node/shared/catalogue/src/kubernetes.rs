@@ -254,6 +254,54 @@ pub static GATEWAY_API_MISSING: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The canary of a rolling update has failed.
+pub static CANARY_FAILED: Cause = Cause {
+    code: "TIM-K122",
+    name: "canary_failed",
+    reason: "CanaryFailed",
+    what: "The canary of a rolling update has failed.",
+    why: "During its soak time the first updated node became unready or restarted, or too many messages failed.",
+    meaning: "The update has stopped, and no nodes are added. The canary keeps the new revision.",
+    remedy: "revert or correct the spec; to continue anyway, set the annotation timcluster.io/promote to status.updateRevision",
+    severity: Severity::Stays,
+};
+
+/// A pod is still Terminating 30 seconds after its grace period.
+pub static POD_STUCK: Cause = Cause {
+    code: "TIM-K123",
+    name: "pod_stuck_terminating",
+    reason: "PodStuckTerminating",
+    what: "A pod is still Terminating 30 seconds after its grace period.",
+    why: "Its machine is down or cut off from the API server, or a finalizer holds the pod.",
+    meaning: "The other nodes keep serving, and scaling continues. A rolling update waits while the spec needs this node.",
+    remedy: "restore the machine; if it is down for good, run kubectl tim replace NODE --force, or kubectl delete pod NODE --force to keep the volume",
+    severity: Severity::Stays,
+};
+
+/// A step of the operator has waited beyond its deadline.
+pub static WAIT_EXCEEDED: Cause = Cause {
+    code: "TIM-K124",
+    name: "wait_exceeded",
+    reason: "WaitExceeded",
+    what: "A step of the operator has waited beyond its deadline.",
+    why: "The message and status.waits name what it waits for.",
+    meaning: "The operator keeps waiting and forces nothing.",
+    remedy: "follow the remedy in the message",
+    severity: Severity::Stays,
+};
+
+/// A node and its volume cannot be replaced.
+pub static REPLACEMENT_REFUSED: Cause = Cause {
+    code: "TIM-K125",
+    name: "replacement_refused",
+    reason: "ReplacementRefused",
+    what: "A node and its volume cannot be replaced.",
+    why: "The volume holds a SQLite database or the only copy of the control group, or the request is invalid.",
+    meaning: "Nothing was deleted.",
+    remedy: "correct what the message names, or remove the annotation timcluster.io/replace",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -277,4 +325,8 @@ pub(crate) static ALL: &[&Cause] = &[
     &FEDERATION_NOT_CONNECTED,
     &PROVIDED_KEY_UNUSABLE,
     &GATEWAY_API_MISSING,
+    &CANARY_FAILED,
+    &POD_STUCK,
+    &WAIT_EXCEEDED,
+    &REPLACEMENT_REFUSED,
 ];

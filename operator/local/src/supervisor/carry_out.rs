@@ -100,6 +100,7 @@ impl Supervisor {
             | Action::RemoveObject(_)
             | Action::GrowVolume { .. }
             | Action::Backup(_)
+            | Action::DeleteVolume { .. }
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
             | Action::SetCommonMetadata(_)
@@ -219,5 +220,6 @@ fn stop_cause(reason: DeleteReason) -> &'static str {
         DeleteReason::Replaced => "drained and stopped to apply changes",
         DeleteReason::Broken => "was not serving and was stopped to apply changes",
         DeleteReason::DrainTimeout => "exceeded its drain timeout and was stopped to apply changes",
+        DeleteReason::NewVolume | DeleteReason::Lost => "was stopped to be replaced",
     }
 }

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, repartition::ROLLOUT_DEFERRED};
 use tim_crds::cluster::DrainTimeout;
 
-use super::{Work, facts};
+use super::{Work, facts, replacement::Stage};
 use crate::{
     action::{Action, DeleteReason},
     condition::whole_seconds,
@@ -43,35 +43,40 @@ pub(super) fn plan(
     work: &mut Work,
     actions: &mut Vec<Action>,
 ) {
+    let blocked = blocked || work.rollout.failure.is_some();
     delete_broken(observed, intent, blocked, actions);
-    let chosen = choose(observed, intent, blocked || work.deferred.is_some());
+    let chosen = choose(observed, intent, blocked || work.deferred.is_some(), work);
     let others = observed
         .nodes
         .iter()
         .filter(|node| facts::is_draining(node) && chosen.is_none_or(|chosen| chosen.uid != node.uid));
     let mut alone = true;
     for node in others {
-        actions.push(Action::Undrain {
-            node: node.name.clone(),
-            uid: node.uid.clone(),
-        });
+        if !is_replaced(work, node, Stage::DeletePod) {
+            actions.push(Action::Undrain {
+                node: node.name.clone(),
+                uid: node.uid.clone(),
+            });
+        }
         alone = false;
     }
     let Some(node) = chosen.filter(|node| alone || facts::is_draining(node)) else {
         return;
     };
     let focus = focus(observed, intent, node);
-    // One that waits for its ordinal to go is asked on, or it would begin to serve again.
-    if !focus.empty || focus.leaves_for_good && facts::is_draining(node) {
+    let loses_volume = is_replaced(work, node, Stage::Drain);
+    let leaves = focus.leaves_for_good || loses_volume;
+    // One that waits for its ordinal or its volume to go is asked on, or it would begin to serve again.
+    if !focus.empty || leaves && facts::is_draining(node) {
         let forced = observed.cluster.spec.drain.on_timeout == DrainTimeout::Force;
         actions.push(Action::Drain {
             node: node.name.clone(),
             uid: node.uid.clone(),
             deadline: forced.then_some(focus.deadline),
             // The last one keeps the group's state for when it comes back.
-            leave_control_group: focus.leaves_for_good && node.ordinal > 0,
+            leave_control_group: focus.leaves_for_good && node.ordinal > 0 || loses_volume,
         });
-    } else if !focus.leaves_for_good {
+    } else if !leaves {
         let reason = if facts::is_drained(node) {
             DeleteReason::Replaced
         } else {
@@ -84,6 +89,11 @@ pub(super) fn plan(
         });
     }
     work.focus = Some(focus);
+}
+
+fn is_replaced(work: &Work, node: &Node, stage: Stage) -> bool {
+    let replacement = work.replacement.as_ref();
+    replacement.is_some_and(|replacement| replacement.request.node == node.name && replacement.stage == stage)
 }
 
 /// Why outdated nodes that work must keep running: a repartition is moving data.
@@ -122,31 +132,35 @@ fn delete_broken(observed: &Observed, intent: &Intent, blocked: bool, actions: &
 }
 
 /// Which node is taken away now: the one already begun with, else the next.
-fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool) -> Option<&'a Node> {
+fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool, work: &Work) -> Option<&'a Node> {
     let has_reason = |node: &Node| {
         !facts::is_wanted(intent, node) && is_last(observed, node)
-            || facts::is_wanted(intent, node) && !blocked && node.revision != intent.revision
+            || facts::is_wanted(intent, node)
+                && !blocked
+                && node.revision != intent.revision
+                && !is_replaced(work, node, Stage::DeletePod)
+            || is_replaced(work, node, Stage::Drain)
     };
     let begun = observed
         .nodes
         .iter()
-        .filter(|node| facts::is_draining(node) && asked_by_us(node) && has_reason(node));
+        .filter(|node| facts::is_being_drained(observed, node) && has_reason(node));
     if let Some(node) = begun.min_by_key(|node| (started(observed, node), node.ordinal)) {
         return Some(node);
     }
-    if observed
-        .nodes
-        .iter()
-        .any(|node| node.phase == NodePhase::Terminating)
-    {
+    if facts::is_any_stopping(observed, intent) {
         return None;
     }
     let victim = observed
         .nodes
         .iter()
         .find(|node| !facts::is_wanted(intent, node) && is_last(observed, node));
-    if victim.is_some() {
-        return victim;
+    let replaced = observed
+        .nodes
+        .iter()
+        .find(|node| is_replaced(work, node, Stage::Drain));
+    if let Some(node) = victim.or(replaced) {
+        return Some(node);
     }
     if blocked {
         return None;
@@ -157,6 +171,7 @@ fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool) -> Option<
         .filter(|node| node.revision != intent.revision && !facts::is_broken(observed, node));
     stale
         .filter(|node| may_go(observed, intent, node))
+        .filter(|node| work.rollout.hold.is_none() || is_unused(node))
         .max_by_key(|node| {
             let leads = node.report.as_ref().is_some_and(|report| report.leader);
             // What does not serve anyway goes first, the leader of the control group last.
@@ -169,21 +184,23 @@ fn is_last(observed: &Observed, node: &Node) -> bool {
     node.ordinal + 1 == facts::kept_ordinals(observed)
 }
 
-fn asked_by_us(node: &Node) -> bool {
-    let drain = node.report.as_ref().and_then(|report| report.drain.as_ref());
-    drain.is_some_and(|drain| drain.id == node.uid)
+/// Whether the node is out of service and no client depends on it.
+fn is_unused(node: &Node) -> bool {
+    let report = node.report.as_ref();
+    !facts::is_healthy(node)
+        && report.is_some_and(|report| report.state != ReportedState::Serving || report.sessions == 0)
 }
 
 /// A node that serves may go only if all others do. One that is not ready may go without that, or a cluster in trouble could not
 /// be mended; but while people are on it, it waits for those that were replaced before it: it may only have missed its probes.
 fn may_go(observed: &Observed, intent: &Intent, node: &Node) -> bool {
-    let Some(report) = node.report.as_ref().filter(|_| node.phase == NodePhase::Running) else {
+    if node.report.is_none() || node.phase != NodePhase::Running {
         return false;
-    };
-    let serves = facts::is_healthy(node);
-    if !serves && (report.state != ReportedState::Serving || report.sessions == 0) {
+    }
+    if is_unused(node) {
         return true;
     }
+    let serves = facts::is_healthy(node);
     facts::missing_ordinals(observed, intent).is_empty()
         && observed
             .nodes
@@ -194,14 +211,7 @@ fn may_go(observed: &Observed, intent: &Intent, node: &Node) -> bool {
 }
 
 fn started(observed: &Observed, node: &Node) -> Timestamp {
-    noted(observed, node).map_or(whole_seconds(observed.now), |drain| drain.started_at.0)
-}
-
-fn noted<'a>(observed: &'a Observed, node: &Node) -> Option<&'a tim_crds::cluster::DrainStatus> {
-    let nodes = observed.cluster.status.iter().flat_map(|status| &status.nodes);
-    nodes
-        .filter(|noted| noted.uid.as_deref() == Some(node.uid.as_str()))
-        .find_map(|noted| noted.drain.as_ref())
+    facts::recorded_drain(observed, node).map_or(whole_seconds(observed.now), |drain| drain.started_at.0)
 }
 
 fn focus(observed: &Observed, intent: &Intent, node: &Node) -> Focus {
@@ -212,7 +222,7 @@ fn focus(observed: &Observed, intent: &Intent, node: &Node) -> Focus {
         .unwrap_or(started);
     let sessions = node.report.as_ref().map_or(0, |report| report.sessions);
     let noted_sessions =
-        noted(observed, node).and_then(|drain| u64::try_from(drain.initial_connections).ok());
+        facts::recorded_drain(observed, node).and_then(|drain| u64::try_from(drain.initial_connections).ok());
     let overdue = observed.now >= deadline && drain.on_timeout == DrainTimeout::Force;
     Focus {
         node: node.name.clone(),

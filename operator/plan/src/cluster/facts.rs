@@ -1,15 +1,20 @@
 //! Questions about an observation that several steps ask.
 
+use std::borrow::Cow;
+
 use jiff::SignedDuration;
+use tim_crds::cluster::DrainStatus;
 
 use crate::{
     intent::Intent,
     names,
-    observed::{Node, NodePhase, NodeReport, Observed, ReportedState},
+    observed::{Node, NodePhase, NodeReport, Observed, ReportedState, Termination},
 };
 
 /// A running node that has been silent for this long is taken for broken.
 const SILENCE: SignedDuration = SignedDuration::from_secs(10);
+/// Time after its grace period that a pod may take to disappear. TIM-K123 quotes it.
+const TERMINATION_SLACK: SignedDuration = SignedDuration::from_secs(30);
 
 /// Whether users can use the node.
 pub(super) fn is_healthy(node: &Node) -> bool {
@@ -33,7 +38,8 @@ pub(super) fn is_broken(observed: &Observed, node: &Node) -> bool {
     }
 }
 
-fn is_silent(observed: &Observed, node: &Node) -> bool {
+/// Whether the node has not responded for long.
+pub(super) fn is_silent(observed: &Observed, node: &Node) -> bool {
     node.silent_since
         .is_some_and(|since| observed.now.duration_since(since) >= SILENCE)
 }
@@ -45,6 +51,72 @@ pub(super) fn is_draining(node: &Node) -> bool {
             .report
             .as_ref()
             .is_some_and(|report| matches!(report.state, ReportedState::Draining | ReportedState::Left))
+}
+
+/// Returns the drain of this node that the status records.
+pub(super) fn recorded_drain<'a>(observed: &'a Observed, node: &Node) -> Option<&'a DrainStatus> {
+    let nodes = observed.cluster.status.iter().flat_map(|status| &status.nodes);
+    nodes
+        .filter(|noted| noted.uid.as_deref() == Some(node.uid.as_str()))
+        .find_map(|noted| noted.drain.as_ref())
+}
+
+/// Whether the operator is draining the node. A missed response does not end the drain, or its deadline would start again.
+pub(super) fn is_being_drained(observed: &Observed, node: &Node) -> bool {
+    match &node.report {
+        Some(report) => is_draining(node) && report.drain.as_ref().is_some_and(|drain| drain.id == node.uid),
+        None => {
+            node.phase == NodePhase::Running
+                && !is_broken(observed, node)
+                && recorded_drain(observed, node).is_some()
+        }
+    }
+}
+
+/// Returns the pods that should have disappeared by now, by name.
+pub(super) fn stuck_pods(observed: &Observed) -> impl Iterator<Item = (&String, &Termination)> {
+    let terminating = observed.kubernetes.terminating.iter();
+    terminating.filter(|(_, pod)| observed.now.duration_since(pod.deadline) >= TERMINATION_SLACK)
+}
+
+/// Whether the node's pod is stuck and does not respond, as on a dead machine.
+pub(super) fn is_lost(observed: &Observed, node: &Node) -> bool {
+    node.report.is_none() && stuck_pods(observed).any(|(name, _)| *name == node.name)
+}
+
+/// Returns the observation without the lost nodes that the spec does not want, for which nothing has to wait.
+pub(super) fn without_surplus_lost_nodes<'a>(observed: &'a Observed, intent: &Intent) -> Cow<'a, Observed> {
+    let is_gone = |node: &Node| !is_wanted(intent, node) && is_lost(observed, node);
+    if !observed.nodes.iter().any(is_gone) {
+        return Cow::Borrowed(observed);
+    }
+    let mut remaining = observed.clone();
+    remaining.nodes.retain(|node| !is_gone(node));
+    Cow::Owned(remaining)
+}
+
+/// Whether a node is stopping, so that no other may be taken away. A lost node counts only while the control group needs its
+/// vote or no other node would be left to serve.
+pub(super) fn is_any_stopping(observed: &Observed, intent: &Intent) -> bool {
+    let one_stays = observed
+        .nodes
+        .iter()
+        .any(|node| is_wanted(intent, node) && is_healthy(node));
+    let mut terminating = observed
+        .nodes
+        .iter()
+        .filter(|node| node.phase == NodePhase::Terminating);
+    terminating.any(|node| !is_lost(observed, node) || may_be_voter(observed, &node.name) || !one_stays)
+}
+
+/// Whether the node is a control group voter, or no node can tell.
+pub(super) fn may_be_voter(observed: &Observed, node: &str) -> bool {
+    best_group_report(observed).is_none_or(|report| report.voters.iter().any(|voter| voter == node))
+}
+
+/// Whether any node knows a leader of the control group.
+pub(super) fn has_leader(observed: &Observed) -> bool {
+    reports(observed).any(|report| report.knows_leader)
 }
 
 /// Whether a drain that was asked for has nothing left to do.

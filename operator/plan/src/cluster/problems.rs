@@ -64,7 +64,7 @@ impl Problem {
         }
     }
 
-    fn stalling(area: Area, report: Report) -> Self {
+    pub(super) fn stalling(area: Area, report: Report) -> Self {
         Self {
             stalls: true,
             ..Self::noted(area, report)
@@ -95,6 +95,7 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
             ..Problem::noted(Area::Nodes, report)
         }),
     );
+    stuck_pods(observed, intent, &mut problems);
     nodes(observed, intent, &mut problems);
     let failed = observed.kubernetes.failed.iter();
     let failures = failed
@@ -306,6 +307,25 @@ fn names_taken(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>
             format!("{name} exists and is not controlled by this TimCluster"),
         );
         problems.push(Problem::blocking(Area::Objects, report));
+    }
+}
+
+fn stuck_pods(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
+    for (name, pod) in facts::stuck_pods(observed) {
+        let is_wanted = names::ordinal(&intent.name, name).is_some_and(|ordinal| ordinal < intent.replicas);
+        let command = if is_wanted && !volumes::hold_data(observed) {
+            "tim replace"
+        } else {
+            "delete pod"
+        };
+        let message = format!(
+            "{name} is stuck Terminating on {}; if that machine is down for good, run kubectl {command} {name} --force",
+            pod.machine
+        );
+        problems.push(Problem::stalling(
+            Area::Nodes,
+            Report::new(&kubernetes::POD_STUCK, message),
+        ));
     }
 }
 

@@ -10,7 +10,7 @@ use tim_crds::{
     cluster::{Certificates, PartitionRange, Partitions},
 };
 
-use super::{Work, certificates, facts, federation, problems::Problem, storage_key, volumes};
+use super::{Work, certificates, facts, federation, problems::Problem, rollout, storage_key, volumes};
 use crate::{
     action::Action,
     condition::{is_true, whole_seconds},
@@ -96,6 +96,8 @@ pub(super) fn build(
             before.current_revision
         },
         update_revision: Some(intent.revision.clone()),
+        rollout: work.rollout.status.clone(),
+        waits: Vec::new(),
         conditions: conditions::of(&picture, &before.conditions),
         nodes: nodes::of(&picture),
         partitions: partitions(observed, before.partitions),
@@ -111,7 +113,8 @@ pub(super) fn build(
 
 /// Whether the status says that something is under way.
 pub(super) fn is_busy(status: &TimClusterStatus) -> bool {
-    is_true(&status.conditions, "Progressing")
+    let mut reasons = status.conditions.iter().map(|condition| &condition.reason);
+    is_true(&status.conditions, "Progressing") && !reasons.any(|reason| reason == rollout::OUTSIDE_WINDOW)
         || is_true(&status.conditions, "Degraded")
         || status.storage_key.as_ref().is_some_and(storage_key::is_rotating)
 }

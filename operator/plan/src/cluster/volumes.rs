@@ -7,8 +7,9 @@ use tim_catalogue::{Report, kubernetes};
 use crate::{
     action::Action,
     names,
-    observed::{Observed, Volume, Workload},
+    observed::{Dsn, Observed, Volume, Workload},
     quantity,
+    replace_request::ReplaceRequest,
 };
 
 /// Returns the size that a bound volume has or is being expanded to.
@@ -47,7 +48,20 @@ pub(super) fn template_is_outdated(observed: &Observed, workload: &Workload) -> 
         .volume_size
         .as_ref()
         .is_some_and(|size| !quantity::equal(size, wanted));
-    workload.claim_template_differs || differs && too_small(observed).next().is_none()
+    // A replacement gets the wanted size even if the other volumes cannot grow.
+    let is_replacing = ReplaceRequest::of(&observed.cluster)
+        .and_then(Result::ok)
+        .is_some_and(|request| {
+            let volume = observed.volumes.get(&request.node);
+            volume.is_some_and(|volume| volume.uid == request.claim_uid)
+        });
+    workload.claim_template_differs || differs && (is_replacing || too_small(observed).next().is_none())
+}
+
+/// Returns whether the volumes may hold a database besides the control group's state.
+pub(super) fn hold_data(observed: &Observed) -> bool {
+    let is_sqlite = |dsn: &Dsn| matches!(dsn, Dsn::Found { scheme } if scheme == "sqlite");
+    observed.cluster.spec.databases.is_empty() || observed.databases.values().any(is_sqlite)
 }
 
 /// Returns `status.storageSize`.

@@ -1,11 +1,11 @@
 //! The workload itself: made, changed, scaled out at once and in by one ordinal at a time.
 
-use super::{Work, facts, volumes};
+use super::{Work, facts, volumes, waits::Wait};
 use crate::{
     action::Action,
     intent::Intent,
     names,
-    observed::{NodePhase, Observed, Workload},
+    observed::{Observed, Workload},
     steps,
 };
 
@@ -37,9 +37,10 @@ pub(super) fn shape(
     }
     let changed = workload.hash.as_deref() != Some(observed.desired_workload.as_str()) || workload.drifted;
     // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
-    let mut replicas = match work.deferred {
-        Some(_) => workload.replicas,
-        None => workload.replicas.max(intent.replicas),
+    let mut replicas = if work.deferred.is_some() || work.rollout.failure.is_some() {
+        workload.replicas
+    } else {
+        workload.replicas.max(intent.replicas)
     };
     if volumes::template_is_outdated(observed, workload) {
         let orphan = Action::OrphanWorkload {
@@ -101,12 +102,7 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
         (Some(node), Some(focus)) => focus.uid == node.uid && focus.empty,
         (Some(_), None) => false,
     };
-    if !empty
-        || observed
-            .nodes
-            .iter()
-            .any(|node| node.phase == NodePhase::Terminating)
-    {
+    if facts::is_any_stopping(observed, intent) || !empty {
         return false;
     }
     // With the last node the group is laid to rest as a whole; its volume keeps the state.
@@ -121,15 +117,17 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
             .as_ref()
             .is_some_and(|status| status.partitions.is_some());
         if began {
-            work.waiting = Some(format!(
-                "no node can report whether {name} is a control group voter"
+            let reason = format!("no node can report whether {name} is a control group voter");
+            work.waits.push(Wait::long(
+                reason,
+                "repair a node that stays, or set replicas to 0 first",
             ));
         }
         return !began;
     };
     let counted_on = report.voters.contains(&name);
     if counted_on {
-        work.waiting = Some(format!("{name} is still a control group voter"));
+        work.waits.push(Wait::for_voter(&name));
     }
     !counted_on
 }
@@ -167,6 +165,16 @@ pub(super) fn remove_lost_voters(
         if cannot_leave && report.voters.contains(&name) {
             lost.push(name);
         }
+        // Without its vote, removing a healthy voter could cost the quorum.
+        let absent = observed
+            .nodes
+            .iter()
+            .filter(|node| facts::is_lost(observed, node));
+        lost.extend(
+            absent
+                .map(|node| node.name.clone())
+                .filter(|name| report.voters.contains(name)),
+        );
     }
     actions.extend(lost.into_iter().map(|voter| Action::RemoveVoter {
         voter,

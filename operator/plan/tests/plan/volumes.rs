@@ -13,7 +13,7 @@ fn sized(spec: &str, claims: &str) -> Observed {
     let volume = Volume {
         requested_size: claims.into(),
         capacity: Some("1Gi".into()),
-        expansion_error: None,
+        ..Volume::default()
     };
     observed.volumes.insert("chat-0".into(), volume);
     observed

@@ -2,6 +2,7 @@
 
 use crate::model::{BAD_IMAGE, Model};
 use proptest::prelude::*;
+use serde_json::json;
 
 #[derive(Debug, Clone)]
 enum Event {
@@ -13,6 +14,10 @@ enum Event {
     Evict(u8),
     LoseDsn(bool),
     OrphanWorkload,
+    /// Switches the canary, the pause and the maintenance window.
+    Pace(bool, bool, bool),
+    LoseMachine(u8),
+    Replace(u32, bool),
     /// The operator dies after so many actions.
     Die(u8),
     Ticks(u8),
@@ -29,6 +34,9 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         1 => any::<u8>().prop_map(Event::Evict),
         1 => any::<bool>().prop_map(Event::LoseDsn),
         1 => Just(Event::OrphanWorkload),
+        2 => any::<(bool, bool, bool)>().prop_map(|(canary, pause, window)| Event::Pace(canary, pause, window)),
+        1 => any::<u8>().prop_map(Event::LoseMachine),
+        2 => (0..4_u32, any::<bool>()).prop_map(|(ordinal, force)| Event::Replace(ordinal, force)),
         4 => (0..4_u8).prop_map(Event::Die),
         6 => (1..12_u8).prop_map(Event::Ticks),
     ];
@@ -59,6 +67,23 @@ fn happen(model: &mut Model, event: &Event) {
         }
         Event::LoseDsn(lost) => model.missing_dsn = *lost,
         Event::OrphanWorkload => model.workload = None,
+        Event::Pace(canary, pause, window) => {
+            let windows = window.then(|| json!({"start": "12:01", "durationMinutes": 600}));
+            let rollout = json!({
+                "canary": canary.then(|| json!({"soakSeconds": 8})),
+                "pauseSeconds": pause.then_some(5),
+                "maintenanceWindows": Vec::from_iter(windows),
+            });
+            model.edit(|spec| spec.rollout = serde_json::from_value(rollout).unwrap_or_default());
+        }
+        Event::LoseMachine(which) => {
+            let now = model.now;
+            with_node(model, *which, |node| {
+                node.stopped = node.stopped.or(Some(now));
+                node.lost = true;
+            });
+        }
+        Event::Replace(ordinal, force) => model.request_replacement(*ordinal, *force),
         Event::Die(after) => drop(model.tick(usize::from(*after))),
         Event::Ticks(count) => (0..*count).for_each(|_| drop(model.tick(usize::MAX))),
     }
@@ -77,6 +102,7 @@ proptest! {
     #[test]
     fn every_walk_ends_at_the_spec_and_then_writes_nothing(events in events()) {
         let mut model = Model::chat();
+        model.volumes = Some(Default::default());
         for event in &events {
             happen(&mut model, event);
         }
@@ -85,6 +111,9 @@ proptest! {
         if model.cluster.spec.image.as_deref() == Some(BAD_IMAGE) {
             model.edit(|spec| spec.image = Some("tim:3".into()));
         }
+        model.nodes.iter_mut().for_each(|node| node.lost = false);
+        let revision = tim_plan::intent::Intent::of(&model.observed()).revision;
+        model.annotate(tim_crds::labels::ANNOTATION_PROMOTE, revision);
         model.settle();
         // Conditions that wait for time (a node is starting) come to rest too; then an hour of nothing.
         for _ in 0..90 {
@@ -97,6 +126,7 @@ proptest! {
             prop_assert!(plan.actions.is_empty(), "{:?}", plan.actions);
             prop_assert_eq!(Some(&plan.status), status.as_ref());
         }
+        prop_assert_eq!(status.map(|status| (status.waits, status.rollout)), Some((Vec::new(), None)));
         prop_assert!(model.storage_keys_made <= 1, "the storage key was made again");
     }
 }

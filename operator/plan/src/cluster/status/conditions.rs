@@ -55,11 +55,21 @@ fn ready(picture: &Picture<'_>) -> Judgement {
     }
     match (picture.settled, picture.intent.replicas) {
         (true, 0) => Judgement::yes("Ready", "Stopped", "replicas is 0; data is kept"),
+        (true, _) if !facts::has_leader(picture.observed) => {
+            Judgement::no("Ready", "ElectingLeader", "waiting for a control group leader")
+        }
         (true, wanted) => Judgement::yes("Ready", "AllNodesServe", format!("{wanted} nodes are ready")),
         (false, _) => Judgement::no(
             "Ready",
             "NotAllNodesServe",
-            "waiting for all nodes to become ready",
+            picture
+                .work
+                .rollout
+                .hold
+                .as_ref()
+                .map_or("waiting for all nodes to become ready", |hold| {
+                    hold.message.as_str()
+                }),
         ),
     }
 }
@@ -92,6 +102,16 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
     if let Some(report) = &picture.work.deferred {
         return Judgement::because(type_, "True", report);
     }
+    if let Some(hold) = picture
+        .work
+        .rollout
+        .hold
+        .as_ref()
+        .filter(|_| picture.work.focus.is_none())
+    {
+        return Judgement::yes(type_, hold.reason, &hold.message);
+    }
+    let electing = picture.healthy > 0 && picture.problems.is_empty() && !facts::has_leader(picture.observed);
     let starting = picture
         .observed
         .nodes
@@ -99,13 +119,15 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .any(|node| !facts::is_healthy(node) && is_starting(picture, node));
     let stalled = picture.problems.iter().any(|problem| problem.stalls);
     let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
-    let moving = !picture.actions.is_empty() || picture.work.focus.is_some() || starting || missing;
+    let moving =
+        !picture.actions.is_empty() || picture.work.focus.is_some() || starting || missing || electing;
     let superfluous = picture
         .observed
         .nodes
         .iter()
         .any(|node| !facts::is_wanted(picture.intent, node));
-    if moving || superfluous || picture.intent.deleting {
+    let waiting = !stalled && (superfluous || picture.work.replacement.is_some());
+    if moving || waiting || picture.intent.deleting {
         Judgement::yes(type_, "Working", "reconciliation is in progress")
     } else if stalled {
         Judgement::no(

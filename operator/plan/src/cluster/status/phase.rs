@@ -4,7 +4,7 @@ use tim_crds::cluster::ClusterPhase;
 
 use super::Picture;
 use crate::{
-    cluster::{Focus, facts},
+    cluster::{Focus, facts, problems::Area},
     names,
 };
 
@@ -64,18 +64,8 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
 
 fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
     let (observed, intent) = (picture.observed, picture.intent);
-    let kept = facts::kept_ordinals(observed);
-    if kept > intent.replicas || observed.nodes.iter().any(|node| node.ordinal >= intent.replicas) {
-        let last = names::node(&intent.name, kept.max(1) - 1);
-        let reason = picture
-            .work
-            .waiting
-            .clone()
-            .or_else(|| picture.work.focus.as_ref().map(|focus| draining(picture, focus)));
-        return Some((
-            ClusterPhase::ScalingIn,
-            reason.unwrap_or_else(|| format!("stopping {last}")),
-        ));
+    if let Some(reason) = scaling_in(picture) {
+        return Some((ClusterPhase::ScalingIn, reason));
     }
     if let Some(focus) = &picture.work.focus {
         return Some((ClusterPhase::Updating, draining(picture, focus)));
@@ -87,6 +77,11 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
         .filter(|_| picture.problems.is_empty())
     {
         return Some((ClusterPhase::Updating, report.condition_message()));
+    }
+    let hold = picture.work.rollout.hold.as_ref().map(|hold| &hold.message);
+    let planned = picture.work.waits.first().map(|wait| &wait.reason).or(hold);
+    if let Some(reason) = planned.filter(|_| picture.problems.is_empty()) {
+        return Some((ClusterPhase::Updating, reason.clone()));
     }
     let stale = observed
         .nodes
@@ -130,6 +125,29 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
             format!("{} of {} nodes ready", picture.healthy, intent.replicas),
         )
     })
+}
+
+fn scaling_in(picture: &Picture<'_>) -> Option<String> {
+    let (observed, intent, work) = (picture.observed, picture.intent, picture.work);
+    let kept = facts::kept_ordinals(observed);
+    // A node whose ordinal is already gone stops before the next one is drained.
+    let highest = observed
+        .nodes
+        .iter()
+        .map(|node| node.ordinal + 1)
+        .fold(kept, u32::max);
+    if highest <= intent.replicas {
+        return None;
+    }
+    let stalled = picture
+        .problems
+        .iter()
+        .find(|problem| problem.stalls && problem.area == Area::Nodes);
+    let reason = stalled
+        .map(|problem| problem.report.condition_message())
+        .or_else(|| work.waits.last().map(|wait| wait.reason.clone()))
+        .or_else(|| work.focus.as_ref().map(|focus| draining(picture, focus)));
+    Some(reason.unwrap_or_else(|| format!("stopping {}", names::node(&intent.name, highest - 1))))
 }
 
 fn draining(picture: &Picture<'_>, focus: &Focus) -> String {

@@ -22,9 +22,12 @@ use tim_plan::{
     intent::{Intent, hash},
     observed::{
         Certificate, Dsn, FailedAction, ListenerCertificate, Node, NodePhase, NodeReport, Present,
-        RepartitionSummary, ReportedDrain, ReportedRange, ReportedState, Secrets, Trouble, Workload,
+        RepartitionSummary, ReportedDrain, ReportedRange, ReportedState, Secrets, Termination, Trouble,
+        Volume, Workload,
     },
-    plan, steps,
+    plan,
+    replace_request::ReplaceRequest,
+    steps,
 };
 
 /// Image that never starts.
@@ -51,6 +54,11 @@ pub(crate) struct ModelNode {
     pub(crate) stuck: bool,
     /// Does not answer although it runs.
     pub(crate) stopped: Option<Timestamp>,
+    /// Its machine is dead, so its pod stays Terminating.
+    pub(crate) lost: bool,
+    pub(crate) restarts: u64,
+    /// Messages that were stored, and that failed.
+    pub(crate) messages: (u64, u64),
 }
 
 #[derive(Debug)]
@@ -70,6 +78,8 @@ pub(crate) struct Model {
     pub(crate) versions: u32,
     pub(crate) deleted: bool,
     pub(crate) repartitions: Vec<RepartitionSummary>,
+    /// The volume claims, if the test models them.
+    pub(crate) volumes: Option<BTreeMap<String, Volume>>,
     /// Everything done, for messages of failed assertions.
     pub(crate) log: Vec<String>,
 }
@@ -96,6 +106,7 @@ impl Model {
             versions: 0,
             deleted: false,
             repartitions: Vec::new(),
+            volumes: None,
             log: Vec::new(),
         }
     }
@@ -112,6 +123,35 @@ impl Model {
     pub(crate) fn edit(&mut self, change: impl FnOnce(&mut TimClusterSpec)) {
         change(&mut self.cluster.spec);
         *self.cluster.metadata.generation.get_or_insert(0) += 1;
+    }
+
+    pub(crate) fn annotate(&mut self, key: &str, value: String) {
+        self.cluster
+            .metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(key.into(), value);
+    }
+
+    pub(crate) fn run(&mut self, seconds: u32) {
+        (0..seconds).for_each(|_| drop(self.tick(usize::MAX)));
+    }
+
+    /// Returns the UID of a node's volume claim.
+    pub(crate) fn claim(&self, ordinal: u32) -> Option<String> {
+        Some(self.volumes.as_ref()?.get(&name(ordinal))?.uid.clone())
+    }
+
+    /// Does what `tim replace` does.
+    pub(crate) fn request_replacement(&mut self, ordinal: u32, force: bool) {
+        if let Some(claim_uid) = self.claim(ordinal) {
+            let request = ReplaceRequest {
+                node: name(ordinal),
+                claim_uid,
+                force,
+            };
+            self.annotate(labels::ANNOTATION_REPLACE, request.to_string());
+        }
     }
 
     pub(crate) fn observed(&self) -> Observed {
@@ -141,13 +181,23 @@ impl Model {
             desired_workload: String::new(),
             present: self.objects.clone(),
             workload: self.workload.clone(),
-            volumes: BTreeMap::new(),
+            volumes: self.volumes.clone().unwrap_or_default(),
             nodes: self.nodes.iter().map(|node| self.observe(node)).collect(),
             repartitions: self.repartitions.clone(),
             layout_steps: Vec::new(),
             federation: Default::default(),
             kubernetes: Default::default(),
         };
+        for node in self.nodes.iter().filter(|node| node.terminating) {
+            let termination = Termination {
+                deadline: node.stopped.unwrap_or(self.now),
+                machine: format!("machine-{}", node.ordinal),
+            };
+            observed
+                .kubernetes
+                .terminating
+                .insert(name(node.ordinal), termination);
+        }
         observed.desired_workload = Intent::of(&observed).revision;
         observed
     }
@@ -198,6 +248,10 @@ impl Model {
             feature_level_max: 2,
             voters: self.voters.iter().cloned().collect(),
             applied_index: 1,
+            knows_leader: true,
+            boot_generation: node.restarts,
+            messages_stored: node.messages.0,
+            messages_failed: node.messages.1,
             ..NodeReport::default()
         };
         Node {
@@ -307,6 +361,7 @@ impl Model {
                 }
             }
             Action::DeleteNode { uid, reason, .. } => self.delete_node(uid, *reason),
+            Action::DeleteVolume { node, uid } => self.delete_volume(node, uid),
             Action::RemoveVoter { voter, .. } => drop(self.voters.remove(voter)),
             Action::DeleteWorkload { .. } => {
                 self.workload = None;
@@ -460,9 +515,52 @@ impl Model {
                 self.check_nobody_else_is_away(uid);
             }
             DeleteReason::DrainTimeout => assert!(node.draining, "timed out without a drain"),
+            DeleteReason::NewVolume => {}
+            DeleteReason::Lost => assert!(
+                !self
+                    .observed()
+                    .nodes
+                    .iter()
+                    .any(|node| node.uid == uid && node.report.is_some())
+            ),
         }
-        if let Some(node) = self.node(uid) {
+        for node in self.nodes.iter_mut().filter(|node| node.uid == uid) {
             node.terminating = true;
+            node.lost &= reason != DeleteReason::Lost;
+        }
+    }
+
+    fn delete_volume(&mut self, node: &str, uid: &str) {
+        let request = ReplaceRequest::of(&self.cluster)
+            .expect("a request")
+            .expect("a valid request");
+        assert_eq!((request.node.as_str(), request.claim_uid.as_str()), (node, uid));
+        let log = self.log.join("\n");
+        let mut pods = self.nodes.iter().filter(|pod| name(pod.ordinal) == node);
+        assert!(
+            !pods.any(serves),
+            "{node} loses its volume while it serves\n{log}"
+        );
+        assert!(
+            request.force || !self.voters.contains(node),
+            "{node} loses its volume as a voter\n{log}"
+        );
+        let volume = self.volumes.as_mut().and_then(|volumes| volumes.get_mut(node));
+        volume.expect("the volume").deleting = true;
+    }
+
+    /// Removes the claims that are deleted and unused, and creates the missing ones.
+    fn provision(&mut self) {
+        let Some(volumes) = &mut self.volumes else { return };
+        let in_use = |claim: &str| self.nodes.iter().any(|node| name(node.ordinal) == claim);
+        volumes.retain(|claim, volume| !volume.deleting || in_use(claim));
+        for ordinal in 0..self.workload.as_ref().map_or(0, |workload| workload.replicas) {
+            volumes.entry(name(ordinal)).or_insert_with(|| Volume {
+                uid: format!("v{ordinal}-{}", self.now.as_second()),
+                requested_size: "1Gi".into(),
+                capacity: Some("1Gi".into()),
+                ..Volume::default()
+            });
         }
     }
 
@@ -491,7 +589,8 @@ impl Model {
     /// What the substrate and the nodes do in one tick.
     fn live(&mut self) {
         self.now += SignedDuration::from_secs(1);
-        self.nodes.retain(|node| !(node.terminating));
+        self.nodes.retain(|node| !node.terminating || node.lost);
+        self.provision();
         let kept = self
             .workload
             .as_ref()
@@ -500,6 +599,7 @@ impl Model {
             node.starting = node.starting.saturating_sub(u32::from(node.image != BAD_IMAGE));
             if node.starting == 0 && !node.draining && node.stopped.is_none() && node.image != BAD_IMAGE {
                 node.sessions = SESSIONS;
+                node.messages.0 += SESSIONS;
                 self.voters.insert(name(node.ordinal));
             }
             if node.draining && node.stopped.is_none() && !node.stuck {
@@ -533,6 +633,9 @@ impl Model {
                         asked: false,
                         stuck: false,
                         stopped: None,
+                        lost: false,
+                        restarts: 0,
+                        messages: (0, 0),
                     });
                 }
             }

@@ -1,0 +1,132 @@
+//! The pace of a rolling update: its canary, the pause between nodes and the maintenance windows.
+
+mod canary;
+mod window;
+
+use jiff::{SignedDuration, Timestamp};
+use tim_catalogue::{Report, kubernetes};
+use tim_crds::{Time, cluster::RolloutStatus, labels};
+
+use super::facts;
+use crate::{
+    condition::whole_seconds,
+    intent::Intent,
+    observed::{Node, Observed, RESTART_SUFFIX},
+};
+
+/// Reason of the Progressing condition outside the maintenance windows.
+pub(super) const OUTSIDE_WINDOW: &str = "OutsideMaintenanceWindow";
+
+/// What `spec.rollout` allows now.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    pub(super) status: Option<RolloutStatus>,
+    /// Why no drain for the update may begin yet.
+    pub(super) hold: Option<Hold>,
+    /// Why the update has stopped.
+    pub(super) failure: Option<Report>,
+}
+
+/// A planned wait, which ends by itself.
+#[derive(Debug)]
+pub(super) struct Hold {
+    pub(super) reason: &'static str,
+    pub(super) message: String,
+}
+
+pub(super) fn assess(observed: &Observed, intent: &Intent) -> Outcome {
+    let spec = &observed.cluster.spec.rollout;
+    let wanted = observed
+        .nodes
+        .iter()
+        .filter(|node| facts::is_wanted(intent, node));
+    let (updated, outdated): (Vec<&Node>, Vec<&Node>) =
+        wanted.partition(|node| node.revision == intent.revision);
+    if spec.is_empty() || outdated.is_empty() || intent.deleting {
+        return Outcome::default();
+    }
+    let mut status = progress(observed, intent, &updated);
+    let is_rollback = is_rollback(observed, intent, &outdated);
+    let annotations = observed.cluster.metadata.annotations.as_ref();
+    let is_promoted =
+        annotations.and_then(|all| all.get(labels::ANNOTATION_PROMOTE)) == Some(&intent.revision);
+    let canary = spec.canary.as_ref().filter(|_| !is_rollback && !is_promoted);
+    let before = status.canary.take();
+    status.canary = canary.and_then(|canary| canary::follow(observed, canary, &updated, before));
+
+    let failure = status.canary.as_ref().and_then(|canary| {
+        let message = format!(
+            "canary {} {}; revert the spec, or annotate {}={} to continue",
+            canary.node,
+            canary.failure.as_ref()?,
+            labels::ANNOTATION_PROMOTE,
+            intent.revision
+        );
+        Some(Report::new(&kubernetes::CANARY_FAILED, message))
+    });
+    let soak = canary
+        .zip(status.canary.as_ref())
+        .filter(|(_, state)| !state.passed)
+        .map(|(canary, state)| Hold {
+            reason: "CanarySoaking",
+            message: format!(
+                "observing canary {} until {}",
+                state.node,
+                after(&state.started_at, canary.soak_seconds)
+            ),
+        });
+    let pause_end = status
+        .ready_at
+        .as_ref()
+        .zip(spec.pause_seconds)
+        .map(|(start, seconds)| after(start, seconds));
+    let pause = pause_end.filter(|end| observed.now < *end).map(|end| Hold {
+        reason: "PauseBetweenNodes",
+        message: format!("the next node is updated at {end}"),
+    });
+    let opening = window::next_opening(&spec.maintenance_windows, observed.now).filter(|_| !is_rollback);
+    let closed = opening.map(|opening| Hold {
+        reason: OUTSIDE_WINDOW,
+        message: format!("the update waits for the maintenance window at {opening}"),
+    });
+    Outcome {
+        hold: soak.or(closed).or(pause).filter(|_| failure.is_none()),
+        failure,
+        status: Some(status),
+    }
+}
+
+/// Counts the updated nodes, and notes when the latest of them became ready.
+fn progress(observed: &Observed, intent: &Intent, updated: &[&Node]) -> RolloutStatus {
+    let stored = observed
+        .cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.rollout.clone());
+    let before = stored
+        .filter(|stored| stored.revision == intent.revision)
+        .unwrap_or_default();
+    let count = u32::try_from(updated.len()).unwrap_or(u32::MAX);
+    let all_ready = count > 0 && updated.iter().all(|node| facts::is_healthy(node));
+    let ready_at = before.ready_at.filter(|_| count <= before.updated_nodes);
+    RolloutStatus {
+        revision: intent.revision.clone(),
+        updated_nodes: count,
+        ready_at: ready_at.or_else(|| all_ready.then(|| Time(whole_seconds(observed.now)))),
+        canary: before.canary,
+    }
+}
+
+/// Whether the spec has returned to the last revision that all nodes ran.
+fn is_rollback(observed: &Observed, intent: &Intent, outdated: &[&Node]) -> bool {
+    let status = observed.cluster.status.as_ref();
+    let is_restart =
+        |node: &&Node| node.revision.strip_suffix(RESTART_SUFFIX) == Some(intent.revision.as_str());
+    status.is_some_and(|status| status.current_revision.as_ref() == Some(&intent.revision))
+        && !outdated.iter().all(is_restart)
+}
+
+fn after(start: &Time, seconds: u32) -> Timestamp {
+    let end = start.0.checked_add(SignedDuration::from_secs(seconds.into()));
+    end.unwrap_or(Timestamp::MAX)
+}

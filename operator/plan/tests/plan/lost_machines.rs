@@ -1,0 +1,182 @@
+//! Dead machines, the replacement of a node with its volume, and what the status reports meanwhile.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use jiff::SignedDuration;
+use serde_json::json;
+use tim_crds::{cluster::ClusterPhase, labels::ANNOTATION_REPLACE};
+use tim_plan::{Action, plan};
+
+use crate::model::{Model, name, planned_condition, running};
+
+fn started(mut model: Model) -> Model {
+    model.volumes = Some(Default::default());
+    model.settle();
+    model
+}
+
+fn lose_machine(model: &mut Model, ordinal: usize) {
+    model.nodes[ordinal].stopped = Some(model.now);
+    model.nodes[ordinal].lost = true;
+    model.run(40);
+}
+
+fn stalled(model: &Model) -> String {
+    planned_condition(&model.observed(), "Stalled")
+}
+
+#[test]
+fn a_dead_machine_is_reported_and_a_forced_replacement_resumes_the_update() {
+    let mut model = started(Model::chat());
+    lose_machine(&mut model, 1);
+    model.edit(|spec| spec.image = Some("tim:2".into()));
+    model.request_replacement(1, false);
+    model.run(30);
+    assert!(
+        model
+            .nodes
+            .iter()
+            .all(|node| node.image == "tim:1" && !node.draining)
+    );
+    let expected = "True TIM-K123 chat-1 is stuck Terminating on machine-1; \
+        if that machine is down for good, run kubectl tim replace chat-1 --force";
+    assert_eq!(stalled(&model), expected);
+    assert_eq!(plan(&model.observed()).status.phase, Some(ClusterPhase::Degraded));
+    let claim = model.claim(1);
+    model.request_replacement(1, true);
+    model.settle();
+    assert_ne!(model.claim(1), claim);
+}
+
+#[test]
+fn scale_in_continues_past_a_dead_machine() {
+    for (lost, replicas) in [(2, 1), (0, 2), (1, 0)] {
+        let mut model = started(Model::chat());
+        lose_machine(&mut model, lost);
+        model.edit(|spec| spec.replicas = replicas);
+        model.run(40);
+        let remaining = model.workload.as_ref().map(|workload| workload.replicas);
+        assert_eq!(remaining, u32::try_from(replicas).ok(), "{:#?}", model.log);
+        assert!(stalled(&model).contains("TIM-K123"));
+    }
+}
+
+#[test]
+fn scale_in_keeps_the_last_serving_node() {
+    let mut model = started(Model::chat());
+    model.edit(|spec| spec.replicas = 2);
+    model.settle();
+    lose_machine(&mut model, 0);
+    model.voters.remove(&name(0));
+    model.edit(|spec| spec.replicas = 1);
+    model.run(40);
+    assert!(model.observed().nodes[1].ready);
+}
+
+#[test]
+fn a_request_replaces_one_volume_once_even_with_force() {
+    for force in [false, true] {
+        let mut model = started(Model::chat());
+        let before = [0, 1, 2].map(|ordinal| model.claim(ordinal));
+        // The model fails the test if a node loses its volume while it serves or votes.
+        model.request_replacement(0, force);
+        model.run(60);
+        let changed = [0_u8, 1, 2].map(|ordinal| model.claim(ordinal.into()) != before[usize::from(ordinal)]);
+        assert_eq!(changed, [true, false, false]);
+        assert_eq!(
+            model
+                .log
+                .iter()
+                .filter(|line| line.contains("DeleteVolume"))
+                .count(),
+            1
+        );
+        assert!(model.is_settled());
+    }
+}
+
+#[test]
+fn a_replacement_waits_for_the_other_nodes_and_the_new_claim_template() {
+    let mut model = started(Model::chat());
+    model.request_replacement(0, false);
+    let mut observed = model.observed();
+    observed.workload.as_mut().unwrap().claim_template_differs = true;
+    let actions = plan(&observed).actions;
+    assert!(
+        matches!(actions[..], [Action::OrphanWorkload { .. }]),
+        "{actions:?}"
+    );
+
+    lose_machine(&mut model, 2);
+    assert!(!model.nodes[0].draining && !model.log.iter().any(|line| line.contains("DeleteVolume")));
+    model.now += SignedDuration::from_mins(10);
+    let problems = plan(&model.observed()).problems;
+    let overdue = problems
+        .iter()
+        .find(|report| report.cause().code == "TIM-K124")
+        .unwrap();
+    assert!(
+        overdue.observed().contains("waits for the other nodes"),
+        "{overdue}"
+    );
+}
+
+#[test]
+fn a_replacement_that_would_lose_data_is_refused() {
+    let one_node = json!({"databases": [{"name": "d0", "dsnSecretRef": {"name": "s0"}}, {"name": "d1", "dsnSecretRef": {"name": "s1"}}]});
+    for (spec, reason) in [(json!({}), "holds a SQLite database"), (one_node, "only copy")] {
+        let mut model = started(Model::new(
+            json!({"databases": Model::chat().cluster.spec.databases}),
+        ));
+        model.edit(|present| *present = serde_json::from_value(spec).unwrap());
+        model.request_replacement(0, true);
+        model.run(30);
+        assert!(
+            stalled(&model).starts_with("True TIM-K125") && stalled(&model).contains(reason),
+            "{}",
+            stalled(&model)
+        );
+        assert!(!model.log.iter().any(|line| line.contains("DeleteVolume")));
+    }
+    let mut model = started(Model::chat());
+    model.annotate(ANNOTATION_REPLACE, name(1));
+    assert!(stalled(&model).contains("must be NODE/UID"));
+}
+
+#[test]
+fn a_voter_that_cannot_be_removed_stalls_the_scale_in_at_a_deadline() {
+    let mut model = started(Model::chat());
+    model.edit(|spec| spec.replicas = 2);
+    for _ in 0..130 {
+        model.voters.insert(name(2));
+        model.tick(usize::MAX);
+    }
+    model.voters.insert(name(2));
+    let expected =
+        "True TIM-K124 chat-2 is still a control group voter; restore the quorum, or run kubectl tim recover";
+    assert_eq!(stalled(&model), expected);
+}
+
+#[test]
+fn the_status_names_the_node_that_is_stopping() {
+    let mut model = started(Model::chat());
+    model.edit(|spec| spec.replicas = 1);
+    while !model.nodes[2].terminating {
+        model.tick(usize::MAX);
+    }
+    assert_eq!(
+        plan(&model.observed()).status.phase_reason.unwrap(),
+        "stopping chat-2"
+    );
+}
+
+#[test]
+fn a_cluster_is_not_ready_without_a_leader() {
+    let mut observed = running();
+    let reports = observed.nodes.iter_mut().filter_map(|node| node.report.as_mut());
+    reports.for_each(|report| report.knows_leader = false);
+    assert_eq!(
+        planned_condition(&observed, "Ready"),
+        "False waiting for a control group leader"
+    );
+}
