@@ -140,7 +140,19 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
 async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> Outcome {
     match verb {
         Verb::Down(down) => verbs::down::run(terminal, global, &down).await,
+        Verb::Logs(logs) if target::means_kubernetes(global, plugin) => {
+            let target = target::KubernetesTarget::connect(global, logs.follow).await?;
+            verbs::logs::run_on_kubernetes(terminal, &target, &logs).await
+        }
         Verb::Logs(logs) => verbs::logs::run(terminal, global, &logs).await,
+        Verb::Replace(replace) => {
+            let target = target::only_kubernetes(global, plugin, "replace").await?;
+            verbs::replace::run(terminal, &target, global.timeout, &replace).await
+        }
+        Verb::Report(report) => {
+            let target = target::only_kubernetes(global, plugin, "report").await?;
+            Box::pin(verbs::report::run(terminal, &target, global.output, &report)).await
+        }
         Verb::Status(status) => {
             let target = target::choose(global, plugin).await?;
             verbs::status::run(terminal, target.as_ref(), global.output, global.timeout, &status).await

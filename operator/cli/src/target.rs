@@ -107,7 +107,7 @@ pub trait Target: Send + Sync {
 }
 
 /// Whether the options, or the name that the program was called by, mean Kubernetes.
-fn means_kubernetes(global: &Global, kubectl_plugin: bool) -> bool {
+pub(crate) fn means_kubernetes(global: &Global, kubectl_plugin: bool) -> bool {
     kubectl_plugin || global.context.is_some() || global.namespace.is_some()
 }
 
@@ -122,6 +122,18 @@ pub async fn choose(global: &Global, kubectl_plugin: bool) -> Outcome<Box<dyn Ta
     Ok(Box::new(LocalTarget::open(global)?))
 }
 
+/// The target of a subcommand that has no local counterpart.
+///
+/// # Errors
+/// The options do not select Kubernetes, or the target does not exist.
+pub async fn only_kubernetes(global: &Global, kubectl_plugin: bool, verb: &str) -> Outcome<KubernetesTarget> {
+    if !means_kubernetes(global, kubectl_plugin) {
+        let failure = Failure::usage(format!("tim {verb} works only on Kubernetes"));
+        return Err(failure.remedy(format!("run kubectl tim {verb}, or add --context or --namespace")));
+    }
+    KubernetesTarget::open(global).await
+}
+
 /// The cluster of that name, or the only one.
 ///
 /// # Errors
@@ -129,6 +141,20 @@ pub async fn choose(global: &Global, kubectl_plugin: bool) -> Outcome<Box<dyn Ta
 pub async fn find_cluster(target: &dyn Target, name: Option<&str>) -> Outcome<String> {
     let known = target.clusters().await?;
     pick_cluster(&known, name)
+}
+
+/// The cluster that a node belongs to by its name, unless one is named.
+///
+/// # Errors
+/// There is no such cluster, or `node` is not the name of one of its nodes.
+pub async fn find_cluster_of_node(target: &dyn Target, node: &str, named: Option<&str>) -> Outcome<String> {
+    let prefix = node.rsplit_once('-').map_or(node, |(prefix, _)| prefix);
+    let cluster = named.unwrap_or(prefix);
+    if tim_plan::names::ordinal(cluster, node).is_none() {
+        let failure = Failure::usage(format!("\"{node}\" is not a node name"));
+        return Err(failure.remedy(format!("name a node, such as {cluster}-0")));
+    }
+    find_cluster(target, Some(cluster)).await
 }
 
 fn pick_cluster(known: &[String], name: Option<&str>) -> Outcome<String> {

@@ -11,6 +11,8 @@ pub mod logs;
 pub mod man;
 pub mod recover;
 pub mod repartition;
+pub mod replace;
+pub mod report;
 pub mod rotate;
 pub mod scale;
 pub mod secret;

@@ -339,6 +339,18 @@ pub static NETWORK_FAILED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// tim could not query nodes whose pods are ready.
+pub static NODES_NOT_QUERIED: Cause = Cause {
+    code: "TIM-L130",
+    name: "nodes_not_queried",
+    reason: "NodesNotQueried",
+    what: "tim could not query nodes whose pods are ready.",
+    why: "The API server is slow, cannot reach the pods, or denies get on pods/proxy.",
+    meaning: "This says nothing about the nodes. The TimCluster's conditions show what the operator sees.",
+    remedy: "run the command again, or read the conditions with kubectl describe timcluster",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -369,4 +381,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &EXPORT_FAILED,
     &EXPORT_INVALID,
     &NETWORK_FAILED,
+    &NODES_NOT_QUERIED,
 ];

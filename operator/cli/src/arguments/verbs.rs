@@ -103,6 +103,13 @@ Examples
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
 Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
+    /// Replace a node and its volume on Kubernetes
+    #[command(before_help = "\
+Examples
+  kubectl tim replace chat-1 -n chat           drain chat-1, then recreate its pod and volume
+  kubectl tim replace chat-1 -n chat --force   replace a node whose machine is lost
+Messages are in the databases and are not affected. A volume that holds a SQLite database is refused.")]
+    Replace(ReplaceArguments),
     /// Add a new storage key and re-encrypt the databases with it, online
     #[command(before_help = "\
 Examples
@@ -173,12 +180,18 @@ Examples
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
   tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
-    /// Show the logs of local nodes
+    /// Show the logs of nodes
     #[command(before_help = "\
 Examples
   tim logs                             print the last lines of every node's log
-  tim logs chat-1 -f                   follow one node's log")]
+  tim logs chat-1 -f                   follow one node's log
+  kubectl tim logs chat-1 --previous   print the log of a container before its restart")]
     Logs(LogsArguments),
+    /// Print a support bundle of a cluster on Kubernetes, without secrets or message content
+    #[command(before_help = "\
+Examples
+  kubectl tim report chat -n chat > report.yaml   save the status, objects, Events and logs")]
+    Report(ReportArguments),
     /// Explain an error code such as TIM-N104 or 4104
     #[command(before_help = "\
 Examples
@@ -382,6 +395,31 @@ pub struct RecoverArguments {
     pub dry_run: bool,
 }
 
+/// `tim replace`.
+#[derive(Debug, Clone, Args)]
+pub struct ReplaceArguments {
+    /// Node name, such as chat-1
+    #[arg(value_name = "NODE")]
+    pub node: String,
+    /// Treat the machine of an unresponsive node as permanently lost
+    #[arg(long)]
+    pub force: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// `tim report`.
+#[derive(Debug, Clone, Args)]
+pub struct ReportArguments {
+    /// Cluster name; required if there is more than one
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: Option<String>,
+    /// Number of lines to include from the end of each log
+    #[arg(long, default_value_t = 1000, value_name = "N")]
+    pub lines: u32,
+}
+
 /// `tim url`.
 #[derive(Debug, Clone, Args)]
 pub struct UrlArguments {
@@ -450,6 +488,9 @@ pub struct LogsArguments {
     /// Print new lines as they are written
     #[arg(long, short)]
     pub follow: bool,
+    /// Show the log of the previous container (Kubernetes only)
+    #[arg(long, short, conflicts_with = "follow")]
+    pub previous: bool,
     /// Number of lines to show from the end of each log
     #[arg(long, default_value_t = 20, value_name = "N")]
     pub lines: usize,

@@ -327,6 +327,7 @@ fn is_leader(reply: &StatusReply) -> bool {
 fn note(node: &NodeObservation) -> String {
     let mut parts = Vec::new();
     match &node.reply {
+        None if node.pod_ready => parts.push("pod is ready".to_owned()),
         Some(reply) => {
             if is_leader(reply) {
                 parts.push("control leader".to_owned());

@@ -79,6 +79,8 @@ pub struct NodeObservation {
     pub pid: Option<u32>,
     /// Whether a process or pod is there.
     pub present: bool,
+    /// Whether Kubernetes counts its pod as ready.
+    pub pod_ready: bool,
     /// For how long its process has run, where that is known.
     pub runs_for: Option<Duration>,
     /// Why it does not start, as far as the substrate knows: code and sentence.

@@ -26,7 +26,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(super::data_centers::lines(&status.data_centers));
     lines.extend(status.federation.iter().flat_map(super::federation::lines));
     lines.extend(footer(status, now));
-    if detail.verbose {
+    if detail.verbose || status.verdict == Verdict::Unknown && !status.conditions.is_empty() {
         lines.extend(conditions(status));
     }
     lines

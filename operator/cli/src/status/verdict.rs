@@ -198,6 +198,7 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
 /// Judges.
 pub fn judge(observed: &Observation) -> Judgement {
     stopped_on_purpose(observed)
+        .or_else(|| not_queried(observed))
         .or_else(|| unavailable(observed))
         .or_else(|| silent_nodes(observed))
         .or_else(|| databases(observed))
@@ -248,6 +249,21 @@ fn data_center_not_active(observed: &Observation) -> Option<Judgement> {
     let mut causes = observed.replies().flat_map(|reply| &reply.causes);
     let reported = causes.find(|reported| reported.code == cause.code)?;
     Some(Judgement::new(Verdict::Progressing, reported.detail.clone(), cause.meaning).because(cause))
+}
+
+/// A ready pod passes its own health check, so a missing reply is a failure of the way through the API server.
+fn not_queried(observed: &Observation) -> Option<Judgement> {
+    let names = observed.names(|node| node.pod_ready && node.reply.is_none());
+    if names.is_empty() {
+        return None;
+    }
+    let reason = format!("{} could not be queried through the API server", names.join(", "));
+    let ready = observed.names(|node| node.pod_ready).len();
+    let meaning = format!(
+        "{ready} of {} pods are ready, so clients can probably connect.",
+        observed.nodes.len()
+    );
+    Some(Judgement::new(Verdict::Unknown, reason, meaning).because(&command_line::NODES_NOT_QUERIED))
 }
 
 fn unavailable(observed: &Observation) -> Option<Judgement> {

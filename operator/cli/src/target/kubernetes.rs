@@ -1,6 +1,8 @@
 //! The clusters of one namespace on Kubernetes.
 
 mod backups;
+mod inspect;
+mod volumes;
 
 use super::admin_status::AdminStatus;
 use super::local::{condition_observation, repartition_observations};
@@ -44,6 +46,14 @@ impl KubernetesTarget {
     /// # Errors
     /// There is no kubeconfig or context of that name (nothing was contacted), or no such namespace.
     pub async fn open(global: &Global) -> Outcome<Self> {
+        Self::connect(global, false).await
+    }
+
+    /// As [`Self::open`]. With `follows`, a response may pause for any time, as a followed log does.
+    ///
+    /// # Errors
+    /// As for [`Self::open`].
+    pub async fn connect(global: &Global, follows: bool) -> Outcome<Self> {
         let (mut config, context) = configuration(global).await?;
         let namespace = global
             .namespace
@@ -52,7 +62,7 @@ impl KubernetesTarget {
         config.default_namespace.clone_from(&namespace);
         let limit = global.timeout.unwrap_or(CALL_MAX);
         config.connect_timeout = Some(limit);
-        config.read_timeout = Some(limit);
+        config.read_timeout = (!follows).then_some(limit);
         let client = Client::try_from(config).map_err(|error| Failure::unexpected(&error))?;
         let target = Self {
             client,
@@ -116,7 +126,7 @@ impl KubernetesTarget {
         }
     }
 
-    async fn cluster(&self, name: &str) -> Outcome<TimCluster> {
+    pub(crate) async fn cluster(&self, name: &str) -> Outcome<TimCluster> {
         let found = self
             .clusters_api()
             .get_opt(name)
@@ -163,17 +173,8 @@ impl KubernetesTarget {
     }
 
     async fn pods(&self, cluster: &str) -> BTreeMap<String, Pod> {
-        let selector = format!(
-            "{}={},{}={cluster}",
-            labels::LABEL_NAME,
-            labels::NAME,
-            labels::LABEL_INSTANCE
-        );
         // Who may not list pods still sees what the object's status says of nodes.
-        let pods = self
-            .pods_api()
-            .list(&ListParams::default().labels(&selector))
-            .await;
+        let pods = self.pods_api().list(&selector(cluster)).await;
         pods.map(|list| list.into_iter().map(|pod| (pod.name_any(), pod)).collect())
             .unwrap_or_default()
     }
@@ -197,6 +198,10 @@ impl KubernetesTarget {
             pods.contains_key(&name) || stored.is_some_and(|node| node.state != StoredState::Pending);
         NodeObservation {
             runs_for: pods.get(&name).and_then(runs_for),
+            pod_ready: pods.get(&name).map_or(
+                pods.is_empty() && stored.is_some_and(|node| node.serving),
+                is_ready,
+            ),
             name,
             wanted,
             present,
@@ -240,6 +245,25 @@ impl KubernetesTarget {
         let answer = tokio::time::timeout(NODE_ANSWER_MAX, self.client.request::<AdminStatus>(request)).await;
         answer.ok()?.ok().map(AdminStatus::reply)
     }
+}
+
+fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}
+
+/// Selects a cluster's objects. The instance label alone also matches those of a Helm release with the same name.
+fn selector(cluster: &str) -> ListParams {
+    let labels = format!(
+        "{}={},{}={cluster}",
+        labels::LABEL_NAME,
+        labels::NAME,
+        labels::LABEL_INSTANCE
+    );
+    ListParams::default().labels(&labels)
 }
 
 /// For how long the process in a pod has run.

@@ -5,7 +5,6 @@ use super::means_kubernetes;
 use crate::arguments::{Global, LoginArguments, NetworkAction, Verb};
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
-use tim_crds::labels::LABEL_INSTANCE;
 use tim_plan::names;
 
 /// Refuses a verb that cannot do what the options ask for. With an address (`--url`) most can.
@@ -56,16 +55,6 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             let cluster = down.cluster_name().unwrap_or("CLUSTER");
             let stop = format!("{kubectl} scale timcluster {cluster} --replicas 0");
             Some(("tim down", format!("{stop} stops the nodes and keeps the data")))
-        }
-        Verb::Logs(logs) => {
-            let whose = match &logs.node {
-                Some(node) => node.clone(),
-                None => format!(
-                    "--prefix --selector {LABEL_INSTANCE}={}",
-                    or_placeholder(&logs.cluster)
-                ),
-            };
-            Some(("tim logs", format!("{kubectl} logs {whose}")))
         }
         Verb::Database(database) => {
             let (cluster, name) = (&database.cluster, &database.database);
@@ -127,11 +116,6 @@ mod tests {
             ("tim down chat", "scale timcluster chat --replicas 0"),
             ("tim up chat.yaml", "apply -f chat.yaml"),
             ("tim database remove chat d2", "edit timcluster chat"),
-            ("tim logs chat-1", "logs chat-1"),
-            (
-                "tim logs --cluster chat",
-                "--selector app.kubernetes.io/instance=chat",
-            ),
             ("tim url --cluster chat", "get service chat"),
             (
                 "tim chat --as alice bob --cluster chat",
@@ -164,6 +148,7 @@ mod tests {
             "tim accounts import a --token-file t --url http://127.0.0.1:5082",
             "tim accounts import a --dry-run",
             "tim status",
+            "tim logs chat-1",
             "tim scale chat --replicas 2",
             "tim explain",
         ] {

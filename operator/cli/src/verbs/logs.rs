@@ -3,8 +3,10 @@
 use crate::arguments::{Global, LogsArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
-use crate::target::{LocalTarget, find_cluster};
+use crate::target::{KubernetesTarget, LocalTarget, find_cluster, find_cluster_of_node};
 use crate::terminal::Terminal;
+use futures::StreamExt as _;
+use kube::api::LogParams;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -22,6 +24,10 @@ const TAIL_BYTES_MAX: u64 = 1 << 20;
 /// # Errors
 /// The cluster or node does not exist, or a log cannot be read.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &LogsArguments) -> Outcome {
+    if arguments.previous {
+        let failure = Failure::usage("--previous applies only to Kubernetes");
+        return Err(failure.remedy("omit it; a local log continues across restarts"));
+    }
     let target = LocalTarget::open(global)?;
     let cluster = find_cluster(&target, arguments.cluster.as_deref()).await?;
     let folder = target.directory().cluster(&cluster).logs();
@@ -47,6 +53,61 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &LogsArguments
         }
         tokio::time::sleep(INTERVAL).await;
     }
+}
+
+/// Shows the logs of pods. A pod whose log cannot be read is reported, and the others are still shown.
+///
+/// # Errors
+/// The cluster or node does not exist, or no log can be read.
+pub async fn run_on_kubernetes(
+    terminal: &Terminal,
+    target: &KubernetesTarget,
+    arguments: &LogsArguments,
+) -> Outcome {
+    let cluster = match &arguments.node {
+        Some(node) => find_cluster_of_node(target, node, arguments.cluster.as_deref()).await?,
+        None => find_cluster(target, arguments.cluster.as_deref()).await?,
+    };
+    let known = target.node_pods(&cluster).await?;
+    let wanted = |node: &&String| arguments.node.as_ref().is_none_or(|wanted| wanted == *node);
+    let options = LogParams {
+        follow: arguments.follow,
+        previous: arguments.previous,
+        tail_lines: i64::try_from(arguments.lines).ok(),
+        ..LogParams::default()
+    };
+    let (mut streams, mut failures) = (Vec::new(), Vec::new());
+    for node in known.iter().filter(wanted) {
+        let shown = move |line: String| format!("{node} | {}", plain(&line));
+        match target.log(node, options.clone()).await {
+            Ok(lines) if arguments.follow => streams.push(lines.map(move |line| line.map(shown)).boxed()),
+            Ok(mut lines) => {
+                while let Some(line) = lines.next().await {
+                    terminal.result(shown(line?));
+                }
+            }
+            Err(failure) => failures.push(failure),
+        }
+    }
+    let all_failed = failures.len() == known.iter().filter(wanted).count();
+    let last = if all_failed { failures.pop() } else { None };
+    failures
+        .iter()
+        .for_each(|failure| terminal.message(failure.to_string()));
+    if all_failed {
+        let observed = format!("no such pod in {cluster}. Known: {}", known.join(", "));
+        return Err(
+            last.unwrap_or_else(|| Failure::new(&command_line::UNKNOWN_CLUSTER, observed).exit(Exit::Usage))
+        );
+    }
+    let mut followed = futures::stream::select_all(streams);
+    while let Some(line) = followed.next().await {
+        match line {
+            Ok(line) => terminal.result(line),
+            Err(failure) => terminal.message(failure.to_string()),
+        }
+    }
+    Ok(Exit::Done)
 }
 
 struct Lines {

@@ -88,6 +88,8 @@ const CALLS: [&[&str]; 48] = [
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],
+    &["replace", "chat-1"],
+    &["report"],
     &["down", "--all"],
     &["secret", "datacenters"],
     &["secret", "datacenters", "--cluster", "chat"],
@@ -486,13 +488,7 @@ fn as_a_plugin_of_kubectl_it_acts_on_kubernetes() {
 #[test]
 fn who_names_a_context_never_acts_on_the_cluster_of_this_machine() {
     let place = stopped_cluster();
-    for call in [
-        &["down", "chat"][..],
-        &["up", "chat.yaml"],
-        &["logs"],
-        &["url"],
-        &["bench"],
-    ] {
+    for call in [&["down", "chat"][..], &["up", "chat.yaml"], &["url"], &["bench"]] {
         let output = place.tim(call).args(["--context", "prod"]).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "tim {call:?}");
         assert!(

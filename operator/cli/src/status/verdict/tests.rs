@@ -412,3 +412,18 @@ fn nothing_known_is_unknown() {
     observed.nodes.clear();
     assert_eq!(verdict(&observed).0, Verdict::Unknown);
 }
+
+#[test]
+fn ready_pods_that_cannot_be_queried_are_not_an_outage() {
+    let mut observed = healthy();
+    for index in 0..3 {
+        observed.nodes[index].reply = None;
+        observed.nodes[index].pod_ready = true;
+        assert_eq!(
+            verdict(&observed),
+            (Verdict::Unknown, code(&command_line::NODES_NOT_QUERIED))
+        );
+    }
+    observed.nodes.iter_mut().for_each(|node| node.pod_ready = false);
+    assert_eq!(verdict(&observed).0, Verdict::Unavailable);
+}

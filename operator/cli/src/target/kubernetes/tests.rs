@@ -39,8 +39,8 @@ fn status_page(node: &str) -> Value {
 fn cluster() -> Value {
     json!({
         "apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster",
-        "metadata": {"name": "chat", "namespace": "eu", "generation": 2},
-        "spec": {"replicas": 2, "databases": [{"name": "d0", "dsnSecretRef": {"name": "s"}}, {"name": "d1", "dsnSecretRef": {"name": "s"}}]},
+        "metadata": {"name": "chat", "namespace": "eu", "generation": 2, "annotations": {"kubectl.kubernetes.io/last-applied-configuration": "canary"}},
+        "spec": {"config": {"inline": {"accounts": {"salt": "canary"}}}, "telemetry": {"otlpEndpoint": "https://me:canary@collector"}, "replicas": 2, "databases": [{"name": "d0", "dsnSecretRef": {"name": "s"}}, {"name": "d1", "dsnSecretRef": {"name": "s"}}]},
         "status": {"observedGeneration": 2, "replicas": 2, "readyReplicas": 2, "updatedReplicas": 2, "availableReplicas": 2}
     })
 }
@@ -50,7 +50,8 @@ fn list(kind: &str, items: &[Value]) -> Value {
 }
 
 fn pod(name: &str) -> Value {
-    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}})
+    let container = json!({"name": "node", "env": [{"name": "TIM_ACCOUNTS__SALT", "value": "canary"}]});
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [container]}})
 }
 
 async fn answer(State(requests): State<Requests>, method: Method, uri: Uri, body: Bytes) -> Response {
@@ -88,6 +89,9 @@ async fn answer(State(requests): State<Requests>, method: Method, uri: Uri, body
         ("GET", "/api/v1/namespaces/eu/pods") => list("PodList", &[pod("chat-0"), pod("chat-1")]),
         ("GET", "/api/v1/namespaces/eu/pods/chat-0:5082/proxy/status") => status_page("chat-0"),
         ("GET", "/api/v1/namespaces/eu/pods/chat-1:5082/proxy/status") => status_page("chat-1"),
+        ("GET", "/api/v1/namespaces/eu/pods/chat-0/log") => {
+            return "node started\nan administrator was refused address=canary\n".into_response();
+        }
         _ => {
             let status = json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404, "message": "not there"});
             return (StatusCode::NOT_FOUND, axum::Json(status)).into_response();
@@ -247,4 +251,30 @@ async fn an_unknown_context_is_refused_before_anything_is_contacted() {
     .unwrap_err();
     assert_eq!(failure.exit_code(), Exit::Usage);
     assert!(failure.to_string().contains("Known: prod-eu"), "{failure}");
+}
+
+#[tokio::test]
+async fn a_report_has_no_secret_and_lists_what_could_not_be_read() {
+    let (target, requests) = target("eu").await;
+    let report = crate::verbs::report::collect(&target, "chat", 10).await.unwrap();
+    assert!(!report.to_string().contains("canary"), "{report:#}");
+    assert_eq!(
+        report["objects"][0]["spec"]["config"]["inline"]["accounts"]["salt"],
+        "REDACTED"
+    );
+    assert_eq!(
+        report["objects"][1]["spec"]["containers"][0]["env"][0]["name"],
+        "TIM_ACCOUNTS__SALT"
+    );
+    assert_eq!(report["logs"]["chat-0"], json!(["node started"]));
+    assert!(
+        report["errors"].to_string().contains("read the log of chat-1"),
+        "{report:#}"
+    );
+    assert!(
+        requests
+            .lock()
+            .iter()
+            .all(|(method, path, _)| method == "GET" && !path.contains("secrets"))
+    );
 }
