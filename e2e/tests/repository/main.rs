@@ -5,3 +5,4 @@ mod error_codes;
 mod generated_files;
 mod layers;
 mod monitoring;
+mod selectors;

@@ -3,4 +3,6 @@
 mod drain;
 mod layout;
 mod operator;
+mod reinstallation;
+mod replacement;
 mod second_installation;

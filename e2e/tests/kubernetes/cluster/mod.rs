@@ -11,6 +11,7 @@ mod deletion;
 mod federation;
 mod life;
 mod network;
+mod platform;
 mod quiet;
 mod recovery;
 mod refusals;
