@@ -50,6 +50,10 @@
   message: "TIM-C104 storage.size cannot shrink (from 1Gi to 1G): volumes only grow. try: size: 1Gi"
   old: {}
   spec: {storage: {size: 1G}}
+- name: storage class removed
+  message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class"
+  old: {storage: {storageClassName: fast}}
+  spec: {}
 - name: memory in a unit that Kubernetes does not know
   local: (is "1GB")
   server: spec.pod.resources.limits.memory in body should match

@@ -60,11 +60,8 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         .unwrap_or(&context.default_image)
         .to_owned();
     let mut desired = objects::desired(cluster, &default_image, &snapshot.config_secrets);
-    let claim = set
-        .and_then(present::claim_template)
-        .map(serde_json::to_value)
-        .transpose()?;
-    let claim_differs = claim.is_some_and(|claim| desired.keep_claim_template(&claim));
+    let claim = set.and_then(present::claim_template);
+    let claim_differs = claim.is_some_and(|claim| desired.keep_claim_template(cluster, claim));
     let (nodes, addresses) = nodes(context, &cluster.name_any(), &snapshot).await;
     let volumes = snapshot.claims.iter();
     let repartitions = snapshot.repartitions.iter();

@@ -420,7 +420,7 @@ impl ClusterSecrets {
             type_: Some(String::from("Opaque")),
             ..Secret::default()
         };
-        common_metadata::add_typed(&cluster.spec.common_metadata, &mut secret.metadata);
+        common_metadata::add_typed(&common_metadata::of_retained(cluster), &mut secret.metadata);
         secret
     }
 }

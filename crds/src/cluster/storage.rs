@@ -1,11 +1,17 @@
 //! The volume of each node.
 
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The volume of each node.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("has(self.storageClassName) || !has(oldSelf.storageClassName)").message(
+        "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class"
+    )
+)]
 pub struct Storage {
     /// Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
     /// `status.storageSize` after a failed expansion.

@@ -35,6 +35,15 @@ pub fn of_pods(cluster: &TimCluster) -> CommonMetadata {
     common
 }
 
+/// Returns the common metadata of volume claims and generated keys, which must not override their protection from pruning.
+pub fn of_retained(cluster: &TimCluster) -> CommonMetadata {
+    let mut common = cluster.spec.common_metadata.clone();
+    for (key, _) in crate::ownership::missing_prune_protection(&ObjectMeta::default()) {
+        common.annotations.remove(key);
+    }
+    common
+}
+
 /// Adds `common` to the JSON of an object's metadata. The object's own entries take precedence.
 pub fn add(common: &CommonMetadata, metadata: &mut Value) {
     for (section, entries) in wanted(common) {

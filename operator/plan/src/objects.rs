@@ -24,7 +24,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use serde_json::{Value, json};
 use tim_catalogue::Report;
 use tim_crds::{TimCluster, labels};
 
@@ -202,25 +203,24 @@ impl Desired {
 
     /// Uses the claim template of the existing StatefulSet, which is immutable. The hash is unchanged. Returns whether its
     /// class or metadata differ from the spec, for [`crate::observed::Workload::claim_template_differs`].
-    pub fn keep_claim_template(&mut self, live: &Value) -> bool {
+    pub fn keep_claim_template(&mut self, cluster: &TimCluster, live: &PersistentVolumeClaim) -> bool {
         let Some(claim) = self.workload.pointer_mut("/spec/volumeClaimTemplates/0") else {
             return false;
         };
-        claim["spec"]["resources"] = live["spec"]["resources"].clone();
-        let mut differs = false;
-        for (section, field) in [
-            ("spec", "storageClassName"),
-            ("metadata", "labels"),
-            ("metadata", "annotations"),
-        ] {
-            differs |= claim[section].get(field) != live[section].get(field);
-            match (claim[section].as_object_mut(), live[section].get(field)) {
-                (Some(fields), Some(value)) => drop(fields.insert(field.to_owned(), value.clone())),
-                (Some(fields), None) => drop(fields.remove(field)),
-                (None, _) => {}
-            }
-        }
-        differs
+        claim["metadata"] = json!(live.metadata);
+        claim["spec"] = json!(live.spec);
+        // What an admission webhook has added is no difference, or the StatefulSet would be recreated forever.
+        let class = live
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.storage_class_name.as_ref());
+        cluster
+            .spec
+            .storage
+            .storage_class_name
+            .as_ref()
+            .is_some_and(|wanted| Some(wanted) != class)
+            || common_metadata::patch(&common_metadata::of_retained(cluster), &live.metadata).is_some()
     }
 
     /// The StatefulSet with that many ordinals, ready to be applied.

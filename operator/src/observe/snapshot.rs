@@ -110,7 +110,10 @@ impl Snapshot {
 
     /// Returns a patch for each pod, volume claim and generated key whose `spec.commonMetadata` is out of date.
     pub(crate) fn metadata_patches(&self, cluster: &TimCluster) -> BTreeMap<ObjectId, serde_json::Value> {
-        let (common, of_pods) = (&cluster.spec.common_metadata, common_metadata::of_pods(cluster));
+        let (common, of_pods) = (
+            &common_metadata::of_retained(cluster),
+            common_metadata::of_pods(cluster),
+        );
         let pods = self.pods.values().map(|pod| ("Pod", &of_pods, &pod.metadata));
         let claims = self
             .claims

@@ -51,7 +51,7 @@ fn claim(source: &Source<'_>) -> Value {
         spec["storageClassName"] = class.clone().into();
     }
     let mut metadata = json!({"name": "data", "labels": selector_labels(source)});
-    common_metadata::add(&source.cluster.spec.common_metadata, &mut metadata);
+    common_metadata::add(&common_metadata::of_retained(source.cluster), &mut metadata);
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",

@@ -2,7 +2,6 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet, core::v1::Service, networking::v1::NetworkPolicy, policy::v1::PodDisruptionBudget,
 };
 use serde::de::DeserializeOwned;
-use serde_json::json;
 
 use super::*;
 
@@ -463,17 +462,25 @@ fn common_metadata_reaches_every_object_and_restarts_no_node() {
 #[test]
 fn the_live_claim_template_is_kept_and_its_differences_are_reported() {
     let claim = |desired: &Desired| desired.workload(1)["spec"]["volumeClaimTemplates"][0].clone();
-    let changes = [
-        json!({}),
-        json!({"storage": {"storageClassName": "fast"}}),
-        json!({"commonMetadata": {"labels": {"team": "im"}}}),
-    ];
-    for (live, wanted) in changes
-        .iter()
-        .flat_map(|live| changes.iter().map(move |wanted| (live, wanted)))
-    {
-        let (template, mut desired) = (claim(&of(live.clone())), of(wanted.clone()));
-        assert_eq!(desired.keep_claim_template(&template), live != wanted);
+    let class = |name: &str| json!({"storage": {"storageClassName": name}});
+    let common = |metadata: Value| json!({"commonMetadata": metadata});
+    let labelled = common(json!({"labels": {"team": "im"}}));
+    let unprotected = common(json!({"annotations": {"argocd.argoproj.io/sync-options": "Prune=true"}}));
+    for (live, wanted, differs) in [
+        (class("slow"), class("slow"), false),
+        (class("slow"), class("fast"), true),
+        (json!({}), class("fast"), true),
+        (class("added-by-a-webhook"), json!({}), false),
+        (json!({}), labelled.clone(), true),
+        (labelled.clone(), labelled.clone(), false),
+        (labelled, json!({}), true),
+        (json!({}), unprotected, false),
+    ] {
+        let mut template = claim(&of(live));
+        template["metadata"]["labels"]["added-by"] = "webhook".into();
+        let mut desired = of(wanted.clone());
+        let found = desired.keep_claim_template(&cluster(wanted.clone()), &typed(template.clone()));
+        assert_eq!(found, differs, "{template} {wanted}");
         assert_eq!(claim(&desired), template);
     }
 }

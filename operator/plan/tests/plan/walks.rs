@@ -1,5 +1,7 @@
 //! Random walks: whatever is changed and whatever fails, once it stops the spec is reached, and then nothing is written.
 
+#![allow(clippy::unwrap_used, reason = "tests")]
+
 use crate::model::{BAD_IMAGE, Model};
 use proptest::prelude::*;
 use serde_json::json;
@@ -74,7 +76,7 @@ fn happen(model: &mut Model, event: &Event) {
                 "pauseSeconds": pause.then_some(5),
                 "maintenanceWindows": Vec::from_iter(windows),
             });
-            model.edit(|spec| spec.rollout = serde_json::from_value(rollout).unwrap_or_default());
+            model.edit(|spec| spec.rollout = serde_json::from_value(rollout).unwrap());
         }
         Event::LoseMachine(which) => {
             let now = model.now;
