@@ -22,9 +22,9 @@ use permits::Permits;
 use std::sync::Arc;
 use tim_blobs::Blobs;
 use tim_catalogue::{Report, storage};
-use tim_core::id::MessageKey;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_store::attachment::object_name;
 use tim_telemetry::{Counter, counter, names};
 use tokio::sync::{Notify, OnceCell};
 
@@ -89,9 +89,4 @@ impl Attachments {
 
 fn report(error: &tim_blobs::Error) -> Report {
     Report::new(&storage::ATTACHMENT_STORE, error.to_string())
-}
-
-/// IDs begin with the time, so a random byte spreads the files over 256 directories.
-fn object_name(id: MessageKey) -> String {
-    format!("{:02x}/{id}", id.0[8])
 }

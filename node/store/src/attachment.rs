@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey};
 use tim_core::placement;
 
+use crate::contents::Fields;
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -21,8 +22,9 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::schema::ATTACHMENT;
 use crate::seal::Place;
+use crate::sql::key_state::key_of;
 use crate::statement::{Cell, Row};
-use crate::store::Database;
+use crate::store::{Database, Store};
 use crate::transaction::summary;
 
 pub use quota::{Exceeded, Quota, Usage};
@@ -160,6 +162,31 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
         table: &ATTACHMENT,
         column: "sealed",
         keys,
+    }
+}
+
+/// Returns the name of an attachment's file. IDs begin with the time, so a random byte spreads the files over 256 directories.
+#[must_use]
+pub fn object_name(id: MessageKey) -> String {
+    format!("{:02x}/{id}", id.0[8])
+}
+
+impl Store {
+    /// Returns the ID in a row of the attachments' table, if the row is readable and its file is complete.
+    #[must_use]
+    pub fn stored_attachment(&self, row: &[Cell]) -> Option<MessageKey> {
+        let [_, account, attachment, _, sealed, _] = row else {
+            return None;
+        };
+        let keys = [&key_of(account), &key_of(attachment)];
+        let plain = self
+            .shared
+            .keys
+            .seal
+            .open(place(&keys), sealed.as_bytes().to_vec())
+            .ok()?;
+        let attachment: Attachment = Fields(&plain).required().ok()?;
+        matches!(attachment.state, AttachmentState::Stored { .. }).then_some(attachment.id)
     }
 }
 

@@ -35,6 +35,9 @@ pub use bootstrap::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 /// Number of the newest schema: that of the steps to it.
 pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
 
+/// Starts the value of `tim_binding.cluster` during a restore. No cluster ID contains a slash.
+pub(crate) const RESTORE_MARKER: &str = "/restore/";
+
 /// Key of the advisory lock that one migrating process holds on PostgreSQL: "TIMMIGR8".
 const MIGRATION_LOCK: i64 = 0x5449_4d4d_4947_5238;
 
@@ -211,6 +214,11 @@ impl Transaction {
             pending.retain(|step| !applied.iter().any(|name| name == step.name));
         }
         Ok(pending)
+    }
+
+    /// Returns whether the database has taken all steps of this version.
+    pub(crate) async fn is_migrated(&self) -> Result<bool, StoreError> {
+        Ok(self.pending_steps().await?.is_empty())
     }
 
     /// Returns the name of a step that a newer node has applied.

@@ -351,6 +351,30 @@ pub static NODES_NOT_QUERIED: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The tim-node process of a backup or restore ended without a result.
+pub static BACKUP_PROCESS_FAILED: Cause = Cause {
+    code: "TIM-L140",
+    name: "backup_process_failed",
+    reason: "BackupProcessFailed",
+    what: "The tim-node process of a backup or restore ended without a result.",
+    why: "It was killed, or is older than tim.",
+    meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
+    remedy: "install tim and tim-node from the same release, then run the command again",
+    severity: Severity::Stays,
+};
+
+/// The local cluster already has another key.
+pub static KEY_FILE_DIFFERS: Cause = Cause {
+    code: "TIM-L141",
+    name: "key_file_differs",
+    reason: "KeyFileDiffers",
+    what: "The local cluster already has another key.",
+    why: "tim restore never replaces a key, because existing data may need it.",
+    meaning: "Nothing was changed.",
+    remedy: "restore into another directory with --dir, or move .tim away first",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -382,4 +406,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &EXPORT_INVALID,
     &NETWORK_FAILED,
     &NODES_NOT_QUERIED,
+    &BACKUP_PROCESS_FAILED,
+    &KEY_FILE_DIFFERS,
 ];

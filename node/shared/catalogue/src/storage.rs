@@ -302,6 +302,162 @@ pub static UNSUPPORTED_SERVER: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The backup request is invalid.
+pub static BACKUP_REQUEST_INVALID: Cause = Cause {
+    code: "TIM-S150",
+    name: "backup_request_invalid",
+    reason: "BackupRequestInvalid",
+    what: "The backup request is invalid.",
+    why: "The node has no [backup] section, or the name or place of the backup is malformed.",
+    meaning: "Nothing was changed.",
+    remedy: "configure backup.directory or backup.s3, and use a name of letters, digits, hyphens, underscores and dots",
+    severity: Severity::Stays,
+};
+
+/// The place of the backup is in use.
+pub static BACKUP_PLACE_IN_USE: Cause = Cause {
+    code: "TIM-S151",
+    name: "backup_place_in_use",
+    reason: "BackupPlaceInUse",
+    what: "The place of the backup is in use.",
+    why: "It holds a complete backup, or files that are not part of a backup.",
+    meaning: "Nothing was overwritten or deleted.",
+    remedy: "choose another name or an empty place",
+    severity: Severity::Stays,
+};
+
+/// The directory or bucket of the backup failed.
+pub static BACKUP_STORE: Cause = Cause {
+    code: "TIM-S152",
+    name: "backup_store_failed",
+    reason: "BackupStoreFailed",
+    what: "The directory or bucket of the backup failed.",
+    why: "It is unreachable or full, or it refused the request.",
+    meaning: "The operation stopped. An incomplete backup has no manifest and cannot be restored.",
+    remedy: "check the path or the S3 settings, the permissions and the free space, then retry",
+    severity: Severity::Retried,
+};
+
+/// The node is busy with another backup.
+pub static BACKUP_BUSY: Cause = Cause {
+    code: "TIM-S153",
+    name: "backup_busy",
+    reason: "BackupBusy",
+    what: "The node is busy with another backup.",
+    why: "A node takes one backup at a time, and does not start one that it is deleting.",
+    meaning: "Nothing was changed.",
+    remedy: "retry when the other operation has finished",
+    severity: Severity::Retried,
+};
+
+/// The backup is damaged.
+pub static BACKUP_DAMAGED: Cause = Cause {
+    code: "TIM-S154",
+    name: "backup_damaged",
+    reason: "BackupDamaged",
+    what: "The backup is damaged.",
+    why: "One of its files is missing, truncated or modified.",
+    meaning: "It cannot be restored. A restore checks the whole backup before it writes anything.",
+    remedy: "copy the backup again from its original place, or use another backup",
+    severity: Severity::Stays,
+};
+
+/// The storage key does not open the backup.
+pub static BACKUP_KEY_MISSING: Cause = Cause {
+    code: "TIM-S155",
+    name: "backup_key_missing",
+    reason: "BackupKeyMissing",
+    what: "The storage key does not open the backup.",
+    why: "The key file belongs to another cluster, predates a rotation, or has the needed key retired.",
+    meaning: "Nothing was changed.",
+    remedy: "use the latest storage.key of the cluster that was backed up, and lower trust.retired_storage_keys if it is set",
+    severity: Severity::Stays,
+};
+
+/// The backup does not fit this version or configuration.
+pub static BACKUP_INCOMPATIBLE: Cause = Cause {
+    code: "TIM-S156",
+    name: "backup_incompatible",
+    reason: "BackupIncompatible",
+    what: "The backup does not fit this version or configuration.",
+    why: "It needs another version, other account ID settings, an attachment store, or the original data centre or federation identity.",
+    meaning: "Nothing was changed.",
+    remedy: "use the version and the settings of the cluster that was backed up",
+    severity: Severity::Stays,
+};
+
+/// A database to restore into is not empty.
+pub static RESTORE_TARGET_NOT_EMPTY: Cause = Cause {
+    code: "TIM-S157",
+    name: "restore_target_not_empty",
+    reason: "RestoreTargetNotEmpty",
+    what: "A database to restore into is not empty.",
+    why: "A cluster has already used it.",
+    meaning: "Nothing was overwritten.",
+    remedy: "restore into new, empty databases before any node starts",
+    severity: Severity::Stays,
+};
+
+/// A database holds an unfinished restore.
+pub static RESTORE_UNFINISHED: Cause = Cause {
+    code: "TIM-S158",
+    name: "restore_unfinished",
+    reason: "RestoreUnfinished",
+    what: "A database holds an unfinished restore.",
+    why: "The restore is still running, or was interrupted.",
+    meaning: "Nodes do not serve from the database until a restore completes.",
+    remedy: "wait for the restore, or run it again; to abandon it, drop and recreate the databases",
+    severity: Severity::Stays,
+};
+
+/// There is no complete backup at this place.
+pub static BACKUP_NOT_FOUND: Cause = Cause {
+    code: "TIM-S159",
+    name: "backup_not_found",
+    reason: "BackupNotFound",
+    what: "There is no complete backup at this place.",
+    why: "The place is wrong, or the backup is still running, was interrupted or was deleted.",
+    meaning: "Nothing was changed.",
+    remedy: "specify the directory or prefix that contains manifest.jsonl",
+    severity: Severity::Stays,
+};
+
+/// The backup could not take a consistent snapshot.
+pub static BACKUP_NO_SNAPSHOT: Cause = Cause {
+    code: "TIM-S160",
+    name: "backup_no_snapshot",
+    reason: "BackupNoSnapshot",
+    what: "The backup could not take a consistent snapshot.",
+    why: "A database that holds a range is unreachable, or did not pause its writes in time.",
+    meaning: "No backup was written. Chat is unaffected.",
+    remedy: "check the databases with tim status, then retry",
+    severity: Severity::Retried,
+};
+
+/// The restore did not complete.
+pub static RESTORE_FAILED: Cause = Cause {
+    code: "TIM-S161",
+    name: "restore_failed",
+    reason: "RestoreFailed",
+    what: "The restore did not complete.",
+    why: "The rows read back differ from the backup, or another process took over the restore.",
+    meaning: "Nodes do not serve from the databases until a restore completes.",
+    remedy: "check that nothing else writes to the databases, then run the restore again",
+    severity: Severity::Stays,
+};
+
+/// A backup, verification or restore was interrupted.
+pub static BACKUP_INTERRUPTED: Cause = Cause {
+    code: "TIM-S162",
+    name: "backup_interrupted",
+    reason: "BackupInterrupted",
+    what: "A backup, verification or restore was interrupted.",
+    why: "The process received SIGTERM or SIGINT.",
+    meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
+    remedy: "run the command again",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -329,4 +485,17 @@ pub(crate) static ALL: &[&Cause] = &[
     &KEY_RING_INCOMPLETE,
     &COMMIT_STALLED,
     &UNSUPPORTED_SERVER,
+    &BACKUP_REQUEST_INVALID,
+    &BACKUP_PLACE_IN_USE,
+    &BACKUP_STORE,
+    &BACKUP_BUSY,
+    &BACKUP_DAMAGED,
+    &BACKUP_KEY_MISSING,
+    &BACKUP_INCOMPATIBLE,
+    &RESTORE_TARGET_NOT_EMPTY,
+    &RESTORE_UNFINISHED,
+    &BACKUP_NOT_FOUND,
+    &BACKUP_NO_SNAPSHOT,
+    &RESTORE_FAILED,
+    &BACKUP_INTERRUPTED,
 ];

@@ -44,7 +44,7 @@ impl Database {
 }
 
 impl Transaction {
-    async fn account_rule(&self) -> Result<Option<Vec<u8>>, StoreError> {
+    pub(crate) async fn account_rule(&self) -> Result<Option<Vec<u8>>, StoreError> {
         let text = "SELECT rule FROM tim_account_rule WHERE id = 1";
         let rows = self
             .rows(summary("SELECT", "tim_account_rule"), text, Vec::new())

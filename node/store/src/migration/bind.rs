@@ -2,7 +2,7 @@
 
 use tim_core::feature::upgrade::StoredLevel;
 
-use super::SCHEMA_VERSION;
+use super::{RESTORE_MARKER, SCHEMA_VERSION};
 use crate::error::StoreError;
 use crate::level;
 use crate::store::Database;
@@ -36,6 +36,9 @@ impl Transaction {
         let cluster = &self.database.inner.shared.cluster;
         let bound_to: String = row.try_get_by_index(0).map_err(error)?;
         if bound_to != *cluster {
+            if bound_to.starts_with(RESTORE_MARKER) {
+                return Err(StoreError::RestoreUnfinished { database });
+            }
             return Err(StoreError::ForeignCluster {
                 database,
                 bound_to,

@@ -4,7 +4,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::store::{Database, Store};
-use crate::transaction::summary;
+use crate::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_data_center";
 
@@ -33,12 +33,7 @@ impl Database {
     pub async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
-                let text = "SELECT record FROM tim_data_center WHERE id = 1";
-                let rows = transaction
-                    .rows(summary("SELECT", TABLE), text, Vec::new())
-                    .await?;
-                let record = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
-                let record = record.transpose().map_err(|error| self.error(error))?;
+                let record = transaction.data_center_record().await?;
                 if record.is_some() {
                     transaction.check_binding().await?;
                 }
@@ -94,5 +89,14 @@ impl Database {
             })
         })
         .await
+    }
+}
+
+impl Transaction {
+    pub(crate) async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
+        let text = "SELECT record FROM tim_data_center WHERE id = 1";
+        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
+        let record = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
+        record.transpose().map_err(|error| self.database.error(error))
     }
 }

@@ -112,6 +112,7 @@ impl Move<'_> {
             Err(
                 StoreError::ForeignCluster { .. }
                 | StoreError::ForeignName { .. }
+                | StoreError::RestoreUnfinished { .. }
                 | StoreError::WrongStorageKey { .. },
             ) => Ok(false),
             found => found,

@@ -61,7 +61,7 @@ impl Database {
 
 impl Transaction {
     /// Fails if the database has a migration, table or column that this version lacks, or such a change record in `range`.
-    pub(super) async fn check_known_schema(&self, range: SlotRange) -> Result<(), StoreError> {
+    pub(crate) async fn check_known_schema(&self, range: SlotRange) -> Result<(), StoreError> {
         if let Some(step) = self.unknown_step().await? {
             return Err(self.database.unknown_schema(format!("migration {step}")));
         }

@@ -43,6 +43,14 @@ pub(crate) struct Piece {
     pub(crate) last: bool,
 }
 
+impl Piece {
+    /// Returns where the next piece begins: after the last row, or at the start once the range has ended.
+    pub(crate) fn continuation(&self, table: &Table) -> Behind {
+        let last = self.rows.last().filter(|_| !self.last);
+        Behind(last.map(|row| table.key_of(row).to_vec()))
+    }
+}
+
 impl Transaction {
     /// Reads the next rows of a range behind a place.
     pub(crate) async fn read_piece(

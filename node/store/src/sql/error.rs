@@ -148,6 +148,12 @@ pub enum StoreError {
         /// The name in the database.
         bound_to: String,
     },
+    /// A restore is writing to the database, or was interrupted. Nothing changed; it stays so until a restore completes.
+    #[error("database {database} holds an unfinished restore")]
+    RestoreUnfinished {
+        /// The database's name.
+        database: DatabaseName,
+    },
     /// The schema needs a newer node. Nothing changed; it stays so for this version.
     #[error("database {database} requires schema version {needed} or newer; this node supports {known}")]
     SchemaTooNew {
@@ -351,6 +357,7 @@ impl StoreError {
             | Self::UnsupportedServer { .. }
             | Self::ForeignCluster { .. }
             | Self::ForeignName { .. }
+            | Self::RestoreUnfinished { .. }
             | Self::SchemaTooNew { .. }
             | Self::LevelTooHigh { .. }
             | Self::RowTooNew { .. }
@@ -388,6 +395,7 @@ impl StoreError {
             Self::DiskFull { .. } => &storage::DISK_FULL,
             Self::ForeignCluster { .. } => &storage::FOREIGN_CLUSTER,
             Self::ForeignName { .. } => &storage::DATABASE_TWICE,
+            Self::RestoreUnfinished { .. } => &storage::RESTORE_UNFINISHED,
             Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,

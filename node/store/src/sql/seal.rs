@@ -158,6 +158,11 @@ impl SealKeys {
         Some(KeyTag((u64::from(generation) << 32) | u64::from(id)))
     }
 
+    /// Derives a key for another purpose than a row. `info` must not start with the name of a table.
+    pub(crate) fn expand(&self, generation: u32, info: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
+        self.get(generation)?.expand(info).ok()
+    }
+
     /// Returns the generation that a sealed value names, if it is loaded and not retired.
     pub(crate) fn generation_of(&self, sealed: &[u8]) -> Option<u32> {
         let id = sealed.get(1..NONCE_START)?;
@@ -242,12 +247,17 @@ impl Generation {
         Ok(Self { id, secret })
     }
 
-    fn row_key(&self, place: &[u8]) -> Result<aead::LessSafeKey, Unsealable> {
+    fn expand(&self, info: &[u8]) -> Result<Zeroizing<[u8; 32]>, Unsealable> {
         let mut key = Zeroizing::new([0; 32]);
         self.secret
-            .expand(&[place], hkdf::HKDF_SHA256)
+            .expand(&[info], hkdf::HKDF_SHA256)
             .and_then(|material| material.fill(key.as_mut_slice()))
             .map_err(|_| Unsealable::Broken)?;
+        Ok(key)
+    }
+
+    fn row_key(&self, place: &[u8]) -> Result<aead::LessSafeKey, Unsealable> {
+        let key = self.expand(place)?;
         aead::UnboundKey::new(&aead::AES_256_GCM, key.as_slice())
             .map(aead::LessSafeKey::new)
             .map_err(|_| Unsealable::Broken)

@@ -210,7 +210,7 @@ pub(crate) fn placeholders(engine: Engine, text: &str) -> String {
 ///
 /// A join sends cells with postcard, so variants are only added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Cell {
+pub enum Cell {
     /// A number.
     Number(i64),
     /// Bytes.

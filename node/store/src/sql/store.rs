@@ -203,23 +203,7 @@ impl Store {
             database: name.clone(),
             source,
         })?;
-        Ok(Database {
-            inner: Arc::new(Inner {
-                connections: Connections::new(&dsn.target, limits),
-                limits,
-                name,
-                dsn,
-                shared: self.shared.clone(),
-                layout: RwLock::default(),
-                level: RwLock::default(),
-                key_state: RwLock::default(),
-                active_key: AtomicU32::new(1),
-                unknown_keys: AtomicU64::default(),
-                statements: Arc::default(),
-                #[cfg(feature = "explain")]
-                plans: crate::explain::Plans::default(),
-            }),
-        })
+        Ok(Database::new(name, dsn, limits, self.shared.clone()))
     }
 
     /// Adds a database, or replaces the one of the same name.
@@ -273,6 +257,41 @@ impl Store {
 }
 
 impl Database {
+    fn new(name: DatabaseName, dsn: Dsn, limits: Limits, shared: Arc<Shared>) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                connections: Connections::new(&dsn.target, limits),
+                limits,
+                name,
+                dsn,
+                shared,
+                layout: RwLock::default(),
+                level: RwLock::default(),
+                key_state: RwLock::default(),
+                active_key: AtomicU32::new(1),
+                unknown_keys: AtomicU64::default(),
+                statements: Arc::default(),
+                #[cfg(feature = "explain")]
+                plans: crate::explain::Plans::default(),
+            }),
+        }
+    }
+
+    /// Returns a handle with two connections of its own, for long transactions that must not occupy the pool.
+    pub(crate) fn with_own_connections(&self) -> Self {
+        let inner = &self.inner;
+        let limits = Limits {
+            connections: 2,
+            ..inner.limits
+        };
+        Self::new(
+            inner.name.clone(),
+            inner.dsn.clone(),
+            limits,
+            inner.shared.clone(),
+        )
+    }
+
     /// The name in the specification.
     #[must_use]
     pub fn name(&self) -> &DatabaseName {

@@ -1,0 +1,126 @@
+//! The databases' part of backup and restore: a consistent [`Snapshot`] of all of them, and a [`Restore`] into empty ones.
+//!
+//! Rows are copied byte for byte, with the scans and writes of a repartition.
+
+mod lease;
+mod restore;
+mod snapshot;
+
+use tim_core::feature::FeatureLevel;
+use tim_core::placement::SLOT_COUNT;
+use zeroize::Zeroizing;
+
+use crate::schema::{ATTACHMENT, KEY_BYTES, Kind, Table};
+use crate::store::Store;
+
+pub use crate::statement::Cell;
+pub use lease::{Lease, Restore};
+pub use restore::{Checksums, Writer};
+pub use snapshot::Snapshot;
+
+/// Starts the HKDF info of a backup's key. That of a row starts with its table's name, so the two never collide.
+const LABEL_BACKUP: &[u8] = b"tim backup v1\0";
+
+/// Consecutive rows of one table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    /// The table's code.
+    pub table: i16,
+    /// The rows in primary key order, each with all columns.
+    pub rows: Vec<Vec<Cell>>,
+}
+
+/// What the databases record outside their ranges.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settings {
+    /// The active feature level.
+    pub level: FeatureLevel,
+    /// The generation of the oldest storage key that a row may have.
+    pub oldest_key: u32,
+    /// The generation of the newest.
+    pub newest_key: u32,
+    /// See [`Store::account_rule_check`].
+    pub account_rule: Option<Vec<u8>>,
+    /// The distinct copies of the data centre's record.
+    pub data_center: Vec<Vec<u8>>,
+}
+
+impl Batch {
+    /// Whether the rows are those of attachments.
+    #[must_use]
+    pub fn is_of_attachments(&self) -> bool {
+        self.table == ATTACHMENT.code
+    }
+
+    /// Whether this version has the table, and every row fits its columns.
+    #[must_use]
+    pub fn fits_schema(&self) -> bool {
+        Table::of_code(self.table).is_some_and(|table| self.rows.iter().all(|row| fits(table, row)))
+    }
+}
+
+fn fits(table: &Table, row: &[Cell]) -> bool {
+    let fits_column = |kind: Kind, cell: &Cell| match (kind, cell) {
+        (Kind::Int, Cell::Number(number)) => i32::try_from(*number).is_ok(),
+        (Kind::Small, Cell::Number(number)) => i16::try_from(*number).is_ok(),
+        (Kind::Key | Kind::KeyOptional, Cell::Bytes(key)) => key.len() == KEY_BYTES,
+        (Kind::Big, Cell::Number(_))
+        | (Kind::Sealed, Cell::Bytes(_))
+        | (Kind::KeyOptional, Cell::Nothing) => true,
+        _ => false,
+    };
+    row.len() == table.columns.len()
+        && (0..i64::from(SLOT_COUNT)).contains(&row[0].as_number())
+        && (table.columns.iter().zip(row)).all(|(column, cell)| fits_column(column.kind, cell))
+}
+
+impl Store {
+    /// Returns a hash that identifies a storage key; `None` if that generation is not loaded or is retired.
+    #[must_use]
+    pub fn key_hash(&self, generation: u32) -> Option<u32> {
+        Some(self.shared.keys.seal.tag(generation)?.0 as u32)
+    }
+
+    /// Derives the key of the backup with this ID from a storage key.
+    #[must_use]
+    pub fn backup_key(&self, generation: u32, id: &str) -> Option<Zeroizing<[u8; 32]>> {
+        let info = [LABEL_BACKUP, id.as_bytes()].concat();
+        self.shared.keys.seal.expand(generation, &info)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::TRIMMED;
+
+    #[test]
+    fn rows_that_do_not_fit_the_schema_are_recognised() {
+        let valid = vec![
+            Cell::Number(1),
+            Cell::bytes(&[0; 16]),
+            Cell::Number(2),
+            Cell::Number(3),
+        ];
+        let fits = |table, row| {
+            Batch {
+                table,
+                rows: vec![row],
+            }
+            .fits_schema()
+        };
+        assert!(fits(TRIMMED.code, valid.clone()));
+        assert!(!fits(-1, valid.clone()) && !fits(TRIMMED.code, valid[..3].to_vec()));
+        for (column, cell) in [
+            (0, Cell::Number(SLOT_COUNT.into())),
+            (0, Cell::Number(-1)),
+            (1, Cell::bytes(&[0; 15])),
+            (1, Cell::Nothing),
+            (2, Cell::bytes(&[])),
+        ] {
+            let mut row = valid.clone();
+            row[column] = cell;
+            assert!(!fits(TRIMMED.code, row), "column {column}");
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Decides whether databases may be restored into, and by which process.
+//!
+//! During a restore the databases are bound to a marker instead of the cluster's ID, so nodes of every version refuse them.
+//! One row of `tim_copy` in each database holds the lease: `rows_copied` is a fencing token, `slot` a heartbeat counter,
+//! `done` the stage, and `row_key` a hash of the backup's place. Binding the first database to the cluster commits the
+//! restore; any later attempt binds the others.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use futures::future::try_join_all;
+use sea_orm::{DbErr, QueryResult, Value};
+use tim_catalogue::{Report, storage};
+use tim_core::id::DatabaseName;
+
+use crate::connection::Limits;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::migration::RESTORE_MARKER;
+use crate::schema::MOVING;
+use crate::sql::announce::Announce;
+use crate::store::{Database, Store, StoreConfig};
+use crate::transaction::{Transaction, summary};
+
+const TABLE: &str = "tim_copy";
+/// Selects the lease. No repartition can have this name.
+const ROW: &str = "operation = '/restore' AND table_code = 0";
+/// The heartbeat of a lease that has no holder.
+const RELEASED: i32 = -1;
+
+const COPYING: i16 = 0;
+const VERIFIED: i16 = 1;
+const COMPLETE: i16 = 2;
+
+/// The state of the lease. It changes every few seconds while its holder is alive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lease {
+    token: i64,
+    heartbeat: i32,
+    /// The highest token in any database.
+    highest_token: i64,
+}
+
+impl Lease {
+    const NEW: Self = Self {
+        token: 0,
+        heartbeat: RELEASED,
+        highest_token: 0,
+    };
+
+    /// Whether a process holds it, or held it when it died.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.heartbeat != RELEASED
+    }
+}
+
+/// What one database holds.
+enum Content {
+    /// Nothing, or an unfinished restore of this cluster.
+    Restorable(Lease),
+    /// This cluster, restored from the same place.
+    Restored,
+    /// Anything else, described for the error.
+    Occupied(String),
+}
+
+/// The databases into which a backup is restored.
+#[derive(Debug)]
+pub struct Restore {
+    /// Its cluster ID is the marker.
+    pub(super) store: Store,
+    /// In the order of their names.
+    pub(super) databases: Vec<Database>,
+    cluster: String,
+    source: Vec<u8>,
+}
+
+impl Restore {
+    /// Prepares to restore the backup at `source` for the cluster of `config`, without connecting. `account_rule` is as for
+    /// [`Store::with_accounts`].
+    ///
+    /// # Errors
+    /// [`StoreError::BadDsn`].
+    pub fn new(
+        config: StoreConfig,
+        account_rule: &[u8],
+        dsns: Vec<(DatabaseName, String)>,
+        limits: Limits,
+        source: &str,
+    ) -> Result<Self, StoreError> {
+        let hash = digest(&SHA256, config.cluster.as_bytes());
+        let digits: String = hash.as_ref()[..8]
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        let marked = StoreConfig {
+            cluster: format!("{RESTORE_MARKER}{digits}"),
+            keys: config.keys,
+        };
+        let store = Store::with_accounts(marked, Announce::default(), account_rule);
+        let mut databases = Vec::new();
+        for (name, dsn) in dsns {
+            databases.push(store.add(name, &dsn, limits)?);
+        }
+        databases.sort_by(|one, other| one.name().cmp(other.name()));
+        Ok(Self {
+            store,
+            databases,
+            cluster: config.cluster,
+            source: digest(&SHA256, source.as_bytes()).as_ref().to_vec(),
+        })
+    }
+
+    /// Returns the store, for its keys and to close it.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Returns the lease, or `None` if the databases have been restored from this place. It completes a restore that was
+    /// interrupted after its commit, and otherwise changes nothing.
+    ///
+    /// # Errors
+    /// A database holds other data, or is unusable.
+    pub async fn inspect(&self) -> Result<Option<Lease>, Report> {
+        let contents = try_join_all(self.databases.iter().map(|database| self.content(database))).await;
+        let contents = contents.map_err(|error| error.report())?;
+        if contents
+            .iter()
+            .any(|content| matches!(content, Content::Restored))
+        {
+            for database in &self.databases {
+                self.bind(database, None).await.map_err(|error| error.report())?;
+            }
+            return Ok(None);
+        }
+        let mut first: Option<Lease> = None;
+        for (database, content) in self.databases.iter().zip(contents) {
+            match content {
+                Content::Restorable(lease) => {
+                    let first = first.get_or_insert(lease);
+                    first.highest_token = first.highest_token.max(lease.token);
+                }
+                Content::Occupied(what) => {
+                    let observed = format!("database {} ({}) {what}", database.name(), database.place());
+                    return Err(Report::new(&storage::RESTORE_TARGET_NOT_EMPTY, observed));
+                }
+                Content::Restored => {}
+            }
+        }
+        Ok(first)
+    }
+
+    async fn content(&self, database: &Database) -> Result<Content, StoreError> {
+        // Only a writer creates a missing SQLite file.
+        database
+            .transact(Access::Write, &move |transaction| {
+                Box::pin(async move {
+                    let content = Box::pin(self.read_content(&transaction)).await?;
+                    Ok((transaction, content))
+                })
+            })
+            .await
+    }
+
+    async fn read_content(&self, transaction: &Transaction) -> Result<Content, StoreError> {
+        let Some(owner) = transaction.owner().await? else {
+            for table in MOVING {
+                let text = format!("SELECT slot FROM {} LIMIT 1", table.name);
+                let what = summary("SELECT", table.name);
+                // Another restore may have bound the database since it was found unbound.
+                if transaction.has_table(table.name).await?
+                    && !transaction.rows(what, &text, Vec::new()).await?.is_empty()
+                    && transaction.owner().await?.is_none()
+                {
+                    return Ok(Content::Occupied(format!("has rows in {}", table.name)));
+                }
+            }
+            return Ok(Content::Restorable(Lease::NEW));
+        };
+        let text = format!("SELECT rows_copied, slot, row_key FROM tim_copy WHERE {ROW}");
+        let rows = transaction
+            .rows(summary("SELECT", TABLE), &text, Vec::new())
+            .await?;
+        let row = rows.first().map(read_lease).transpose();
+        Ok(match row.map_err(|error| transaction.database.error(error))? {
+            row if owner == self.store.shared.cluster => {
+                Content::Restorable(row.map_or(Lease::NEW, |(lease, _)| lease))
+            }
+            Some((_, source)) if owner == self.cluster && source == self.source => Content::Restored,
+            _ if owner.starts_with(RESTORE_MARKER) => {
+                Content::Occupied("is being restored for another cluster".to_owned())
+            }
+            _ => Content::Occupied(format!("already holds cluster {owner}")),
+        })
+    }
+
+    /// Creates the tables and takes the lease, unless it is no longer `seen`. Returns the fencing token.
+    pub(super) async fn take_lease(&self, seen: Lease) -> Result<Option<i64>, StoreError> {
+        for database in &self.databases {
+            Box::pin(database.prepare()).await?;
+        }
+        let token = seen.highest_token + 1;
+        for (index, database) in self.databases.iter().enumerate() {
+            let (condition, values): (&str, Vec<Value>) = match index {
+                0 => (
+                    "rows_copied = ? AND slot = ?",
+                    vec![token.into(), seen.token.into(), seen.heartbeat.into()],
+                ),
+                _ => ("rows_copied < ?", vec![token.into(), token.into()]),
+            };
+            let values = &values;
+            let update = &format!(
+                "UPDATE tim_copy SET rows_copied = ?, slot = 0, done = {COPYING} WHERE {ROW} AND {condition}"
+            );
+            let is_taken = database
+                .transact(Access::Write, &move |transaction| {
+                    Box::pin(async move {
+                        transaction.insert_lease().await?;
+                        let touched = transaction
+                            .run(summary("UPDATE", TABLE), update, values.clone())
+                            .await?;
+                        // Fails if the previous holder has committed its restore.
+                        transaction.check_binding().await?;
+                        Ok((transaction, touched == 1))
+                    })
+                })
+                .await?;
+            if !is_taken {
+                return Ok(None);
+            }
+        }
+        Ok(Some(token))
+    }
+
+    /// Records in a transaction that holds the lease that its database is complete and verified.
+    pub(super) async fn mark_verified(&self, transaction: &Transaction) -> Result<(), StoreError> {
+        let text = format!("UPDATE tim_copy SET done = {VERIFIED}, row_key = ? WHERE {ROW}");
+        let values = vec![self.source.clone().into()];
+        transaction
+            .run(summary("UPDATE", TABLE), &text, values)
+            .await
+            .map(drop)
+    }
+
+    /// Binds a verified database to the cluster. With a token, it fails unless that still holds the lease.
+    pub(super) async fn bind(&self, database: &Database, token: Option<i64>) -> Result<(), StoreError> {
+        database
+            .transact(Access::Write, &move |transaction| {
+                Box::pin(async move {
+                    if let Some(token) = token {
+                        transaction.hold_lease(token).await?;
+                    } else if transaction.owner().await?.as_ref() != Some(&self.store.shared.cluster) {
+                        return Ok((transaction, ()));
+                    }
+                    let text =
+                        format!("UPDATE tim_copy SET done = {COMPLETE} WHERE {ROW} AND done = {VERIFIED}");
+                    if transaction
+                        .run(summary("UPDATE", TABLE), &text, Vec::new())
+                        .await?
+                        == 1
+                    {
+                        let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
+                        let values = vec![self.cluster.as_str().into()];
+                        transaction
+                            .run(summary("UPDATE", "tim_binding"), text, values)
+                            .await?;
+                    }
+                    Ok((transaction, ()))
+                })
+            })
+            .await
+    }
+}
+
+fn read_lease(row: &QueryResult) -> Result<(Lease, Vec<u8>), DbErr> {
+    let token: i64 = row.try_get_by_index(0)?;
+    let lease = Lease {
+        token,
+        heartbeat: row.try_get_by_index(1)?,
+        highest_token: token,
+    };
+    Ok((lease, row.try_get_by_index(2)?))
+}
+
+impl Transaction {
+    /// Returns the cluster ID or marker that the database is bound to.
+    async fn owner(&self) -> Result<Option<String>, StoreError> {
+        if !self.has_table("tim_binding").await? {
+            return Ok(None);
+        }
+        let text = "SELECT cluster FROM tim_binding WHERE id = 1";
+        let rows = self
+            .rows(summary("SELECT", "tim_binding"), text, Vec::new())
+            .await?;
+        let owner = rows.first().map(|row| row.try_get_by_index::<String>(0));
+        owner.transpose().map_err(|error| self.database.error(error))
+    }
+
+    async fn insert_lease(&self) -> Result<(), StoreError> {
+        let conflict = match self.engine() {
+            Engine::MySql => "ON DUPLICATE KEY UPDATE done = done",
+            Engine::Sqlite | Engine::Postgres => "ON CONFLICT DO NOTHING",
+        };
+        let text = format!(
+            "INSERT INTO tim_copy (operation, table_code, slot, row_key, rows_copied, done) \
+             VALUES ('/restore', 0, {RELEASED}, ?, 0, {COPYING}) {conflict}"
+        );
+        self.run(summary("INSERT", TABLE), &text, vec![Vec::<u8>::new().into()])
+            .await
+            .map(drop)
+    }
+
+    /// Locks the lease until the transaction ends, and advances its heartbeat.
+    pub(super) async fn hold_lease(&self, token: i64) -> Result<(), StoreError> {
+        let text = format!(
+            "UPDATE tim_copy SET slot = (slot + 1) % 1000000000 WHERE {ROW} AND rows_copied = ? AND done < {COMPLETE}"
+        );
+        match self
+            .run(summary("UPDATE", TABLE), &text, vec![token.into()])
+            .await?
+        {
+            1 => Ok(()),
+            _ => Err(StoreError::StepRefused {
+                database: self.database.name().clone(),
+                reason: "another process has taken over the restore",
+            }),
+        }
+    }
+
+    /// Lets the next attempt start at once. The transaction must hold the lease.
+    pub(super) async fn release_lease(&self) -> Result<(), StoreError> {
+        let text = format!("UPDATE tim_copy SET slot = {RELEASED} WHERE {ROW}");
+        self.run(summary("UPDATE", TABLE), &text, Vec::new())
+            .await
+            .map(drop)
+    }
+}

@@ -1,0 +1,321 @@
+//! Writes a backup's rows into any layout, verifies them, and hands the databases to the cluster.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
+
+use sea_orm::Value;
+use tim_catalogue::{Report, storage};
+use tim_core::feature::upgrade::StoredLevel;
+use tim_core::id::{DatabaseName, Slot};
+use tim_core::map::PartitionMap;
+use tim_core::placement::SLOT_COUNT;
+
+use super::{Batch, Lease, Restore, Settings};
+use crate::error::StoreError;
+use crate::fence::{Access, Fence};
+use crate::level;
+use crate::repartition::rows::{Behind, Piece, SlotRange};
+use crate::schema::{MOVING, Table};
+use crate::statement::Row;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The number and a hash of the rows written to each table.
+#[derive(Debug, Default)]
+pub struct Checksums(BTreeMap<i16, (u64, DefaultHasher)>);
+
+impl Checksums {
+    fn add(&mut self, table: &Table, rows: &[Row]) {
+        let (count, hasher) = self.0.entry(table.code).or_default();
+        *count += rows.len() as u64;
+        for row in rows {
+            row.hash(hasher);
+        }
+    }
+
+    fn of(&self, table: &Table) -> (u64, u64) {
+        let (count, hasher) = self.0.get(&table.code).cloned().unwrap_or_default();
+        (count, hasher.finish())
+    }
+}
+
+/// One change to a database, made under the lease.
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Heartbeat,
+    Release,
+    Reset,
+    Delete(&'static Table, &'a [Row]),
+    Insert(&'static Table, &'a [Row]),
+    Complete,
+}
+
+/// The holder of a restore's lease. Call [`Self::clear`], [`Self::write`] for each batch, and [`Self::finish`].
+#[derive(Debug)]
+pub struct Writer<'a> {
+    restore: &'a Restore,
+    token: i64,
+    map: &'a PartitionMap,
+    settings: &'a Settings,
+}
+
+impl Restore {
+    /// Takes the lease, unless another process has changed it since it was `seen`. The databases will have the ranges of `map`,
+    /// and the first data centre record of `settings`.
+    ///
+    /// # Errors
+    /// Any of a database.
+    pub async fn claim<'a>(
+        &'a self,
+        seen: Lease,
+        map: &'a PartitionMap,
+        settings: &'a Settings,
+    ) -> Result<Option<Writer<'a>>, Report> {
+        match Box::pin(self.take_lease(seen)).await {
+            Ok(token) => Ok(token.map(|token| Writer {
+                restore: self,
+                token,
+                map,
+                settings,
+            })),
+            // Another process has just completed its restore.
+            Err(StoreError::ForeignCluster { .. }) => Ok(None),
+            Err(error) => Err(error.report()),
+        }
+    }
+}
+
+fn report(error: StoreError) -> Report {
+    match error {
+        StoreError::StepRefused { .. } => Report::new(&storage::RESTORE_FAILED, error.to_string()),
+        _ => error.report(),
+    }
+}
+
+impl Writer<'_> {
+    /// Renews the lease. Never returns.
+    pub async fn keep_alive(&self) -> std::convert::Infallible {
+        loop {
+            tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+            self.change_lease(Change::Heartbeat).await;
+        }
+    }
+
+    /// Gives the lease up after a failure. The databases stay unusable for nodes.
+    pub async fn release(&self) {
+        self.change_lease(Change::Release).await;
+    }
+
+    /// A failure only lets the lease expire.
+    async fn change_lease(&self, change: Change<'_>) {
+        if let Some(first) = self.restore.databases.first()
+            && let Err(error) = self.change(first, change).await
+        {
+            tracing::debug!(%error, "failed to update the lease of the restore");
+        }
+    }
+
+    /// Deletes what an earlier attempt has written.
+    ///
+    /// # Errors
+    /// Any of a database, or the lease was lost.
+    pub async fn clear(&self) -> Result<(), Report> {
+        let all = SlotRange {
+            from: Slot(0),
+            until: Slot(SLOT_COUNT),
+        };
+        for database in &self.restore.databases {
+            self.change(database, Change::Reset).await.map_err(report)?;
+            database.refresh_key_state().await.map_err(report)?;
+            for table in MOVING {
+                let mut behind = Behind::default();
+                loop {
+                    let piece = read_piece(database, table, all, &behind).await?;
+                    if !piece.rows.is_empty() {
+                        self.change(database, Change::Delete(table, &piece.rows))
+                            .await
+                            .map_err(report)?;
+                    }
+                    if piece.last {
+                        break;
+                    }
+                    behind = piece.continuation(table);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes each row to the database of its slot. A table's rows must arrive in primary key order.
+    ///
+    /// # Errors
+    /// The rows do not fit the schema, any error of a database, or the lease was lost.
+    pub async fn write(&self, batch: Batch, written: &mut Checksums) -> Result<(), Report> {
+        let Some(table) = Table::of_code(batch.table).filter(|_| batch.fits_schema()) else {
+            let observed = format!(
+                "the rows of table {} do not fit this version's schema",
+                batch.table
+            );
+            return Err(Report::new(&storage::BACKUP_INCOMPATIBLE, observed));
+        };
+        written.add(table, &batch.rows);
+        let mut routed: BTreeMap<&DatabaseName, Vec<Row>> = BTreeMap::new();
+        for row in batch.rows {
+            let range = self.map.range_of(Slot(row[0].as_number() as u32));
+            routed.entry(&range.database).or_default().push(row);
+        }
+        for (name, rows) in routed {
+            let database = self.restore.store.database(name).map_err(report)?;
+            self.change(&database, Change::Insert(table, &rows))
+                .await
+                .map_err(report)?;
+        }
+        Ok(())
+    }
+
+    /// Reads all rows back and compares them with what was `written`. Then it makes the databases usable.
+    ///
+    /// # Errors
+    /// The rows differ, any error of a database, or the lease was lost.
+    pub async fn finish(&self, written: &Checksums) -> Result<(), Report> {
+        for table in MOVING {
+            Box::pin(self.verify(table, written)).await?;
+        }
+        for database in &self.restore.databases {
+            self.change(database, Change::Complete).await.map_err(report)?;
+        }
+        for (index, database) in self.restore.databases.iter().enumerate() {
+            let token = (index == 0).then_some(self.token);
+            self.restore.bind(database, token).await.map_err(report)?;
+        }
+        Ok(())
+    }
+
+    async fn verify(&self, table: &'static Table, written: &Checksums) -> Result<(), Report> {
+        let mut found = Checksums::default();
+        for range in self.map.ranges() {
+            let database = self.restore.store.database(&range.database).map_err(report)?;
+            let slots = SlotRange {
+                from: range.from,
+                until: self.map.end_of(range.from),
+            };
+            let mut behind = Behind::default();
+            loop {
+                let piece = read_piece(&database, table, slots, &behind).await?;
+                found.add(table, &piece.rows);
+                if piece.last {
+                    break;
+                }
+                behind = piece.continuation(table);
+            }
+        }
+        let (expected, found) = (written.of(table), found.of(table));
+        if expected != found {
+            let observed = format!(
+                "the {} rows in {} differ from the {} rows of the backup",
+                found.0, table.name, expected.0
+            );
+            return Err(Report::new(&storage::RESTORE_FAILED, observed));
+        }
+        Ok(())
+    }
+
+    async fn change(&self, database: &Database, change: Change<'_>) -> Result<(), StoreError> {
+        database
+            .transact(Access::Write, &move |mut transaction| {
+                Box::pin(async move {
+                    transaction.hold_lease(self.token).await?;
+                    match change {
+                        Change::Heartbeat => {}
+                        Change::Release => transaction.release_lease().await?,
+                        Change::Reset => Box::pin(self.reset(&transaction)).await?,
+                        Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
+                        Change::Insert(table, rows) => {
+                            transaction.upsert_quietly(table, rows.to_vec()).await?
+                        }
+                        Change::Complete => Box::pin(self.complete(&mut transaction)).await?,
+                    }
+                    Ok((transaction, ()))
+                })
+            })
+            .await
+    }
+
+    /// Removes an earlier attempt's settings, and records which keys the rows have. Nodes finish a rotation by themselves.
+    async fn reset(&self, transaction: &Transaction) -> Result<(), StoreError> {
+        for table in ["tim_fence", "tim_data_center", "tim_storage_key"] {
+            transaction
+                .run(
+                    summary("DELETE", table),
+                    &format!("DELETE FROM {table}"),
+                    Vec::new(),
+                )
+                .await?;
+        }
+        let (database, newest) = (&transaction.database, self.settings.newest_key);
+        let tag = database
+            .keys()
+            .seal
+            .tag(newest)
+            .ok_or_else(|| database.missing_key(newest))?;
+        let text = "INSERT INTO tim_storage_key (id, required, active, completed, table_code, last_slot, last_key) \
+                    VALUES (1, ?, ?, ?, 0, 0, ?)";
+        let values: Vec<Value> = vec![
+            tag.0.cast_signed().into(),
+            i64::from(newest).into(),
+            i64::from(self.settings.oldest_key).into(),
+            Vec::<u8>::new().into(),
+        ];
+        transaction
+            .run(summary("INSERT", "tim_storage_key"), text, values)
+            .await
+            .map(drop)
+    }
+
+    /// Writes the fences, the feature level and the data centre's record.
+    async fn complete(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
+        for range in self.map.ranges() {
+            if range.database == *transaction.database.name() {
+                transaction
+                    .write_fence(&Fence::first(range, self.map.end_of(range.from)))
+                    .await?;
+            }
+        }
+        let text = "UPDATE tim_binding SET schema_minimum = schema_minimum % 1000 + ? WHERE id = 1";
+        let level = level::encode(StoredLevel::at(self.settings.level));
+        transaction
+            .run(summary("UPDATE", "tim_binding"), text, vec![level.into()])
+            .await?;
+        if let Some(record) = self.settings.data_center.first() {
+            let text = "INSERT INTO tim_data_center (id, record) VALUES (1, ?)";
+            transaction
+                .run(
+                    summary("INSERT", "tim_data_center"),
+                    text,
+                    vec![record.clone().into()],
+                )
+                .await?;
+        }
+        self.restore.mark_verified(transaction).await
+    }
+}
+
+async fn read_piece(
+    database: &Database,
+    table: &'static Table,
+    range: SlotRange,
+    behind: &Behind,
+) -> Result<Piece, Report> {
+    database
+        .transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let piece = transaction.read_piece(table, range, behind).await?;
+                Ok((transaction, piece))
+            })
+        })
+        .await
+        .map_err(report)
+}

@@ -1,0 +1,359 @@
+//! One consistent point across all databases.
+//!
+//! Each database is read in one snapshot transaction. While these begin, the fences of all databases but one are held
+//! exclusively. Those databases cannot change, so every snapshot shows the moment at which the remaining one began.
+
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use tim_catalogue::{Report, storage};
+use tim_core::feature::FeatureLevel;
+use tim_core::id::Slot;
+use tim_core::placement::SLOT_COUNT;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Batch, Settings};
+use crate::connection::Isolation;
+use crate::dsn::Engine;
+use crate::error::{Retry, StoreError};
+use crate::fence::{Access, Fence};
+use crate::repartition::rows::{Behind, SlotRange};
+use crate::schema::MOVING;
+use crate::store::{Database, Store};
+use crate::transaction::{Backoff, Transaction, summary};
+
+/// The limit on the write pause in each attempt, in milliseconds. It grows, so that distant databases can be backed up too,
+/// and stays below the 2 s for which a writer waits for a lock.
+const PAUSE_LIMITS_MS: [u64; 16] = [
+    80, 80, 80, 80, 80, 80, 80, 80, 160, 160, 320, 320, 640, 640, 1_280, 1_280,
+];
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The limit for beginning the snapshot of a single database, which pauses no writes.
+const SINGLE_LIMIT: Duration = Duration::from_secs(30);
+/// A server ends a snapshot that is idle for this long, as when the node has died.
+const IDLE_LIMIT: Duration = Duration::from_secs(600);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Why an attempt failed.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("no database serves slot {0}")]
+    Unserved(Slot),
+    #[error("a range was moving between databases")]
+    Moved,
+    #[error("the databases did not pause their writes within {} ms", .0.as_millis())]
+    TimedOut(Duration),
+}
+
+/// A database and the ranges that it serves.
+struct Source {
+    database: Database,
+    ranges: Vec<SlotRange>,
+}
+
+/// Reads all rows of a cluster as of one moment, table by table in primary key order.
+pub struct Snapshot {
+    /// The moment, since the Unix epoch.
+    pub point: Duration,
+    /// The longest time for which writes were paused.
+    pub write_pause: Duration,
+    transactions: Vec<Transaction>,
+    /// All ranges in slot order, each with the index of its transaction.
+    ranges: Vec<(SlotRange, usize)>,
+    /// Counts the pairs of table and range that have been read.
+    step: usize,
+    behind: Behind,
+    kept_alive: Instant,
+}
+
+impl Store {
+    /// Takes a snapshot, on connections of its own. A database that serves no range may be unreachable.
+    ///
+    /// # Errors
+    /// A database stayed unusable, or writes could not be paused. Nothing was changed.
+    pub async fn snapshot(&self) -> Result<(Snapshot, Settings), Report> {
+        let mut databases = Vec::new();
+        for name in self.databases() {
+            databases.extend(self.database(&name).as_ref().map(Database::with_own_connections));
+        }
+        let (mut write_pause, mut reason) = (Duration::ZERO, String::new());
+        for limit in PAUSE_LIMITS_MS {
+            match Box::pin(attempt(
+                &databases,
+                Duration::from_millis(limit),
+                &mut write_pause,
+            ))
+            .await
+            {
+                Ok(snapshot) => {
+                    let settings = Box::pin(snapshot.settings()).await?;
+                    return Ok((snapshot, settings));
+                }
+                Err(Failure::Store(error)) if error.retry() == Retry::AfterRemedy => {
+                    return Err(error.report());
+                }
+                Err(failure) => reason = failure.to_string(),
+            }
+            tracing::debug!(reason, "failed to take a snapshot");
+            sleep(RETRY_DELAY).await;
+        }
+        Err(Report::new(&storage::BACKUP_NO_SNAPSHOT, reason))
+    }
+}
+
+async fn attempt(
+    databases: &[Database],
+    limit: Duration,
+    write_pause: &mut Duration,
+) -> Result<Snapshot, Failure> {
+    let (mut sources, mut unusable) = (Vec::new(), None);
+    for found in join_all(databases.iter().map(Source::find)).await {
+        match found {
+            Ok(source) if source.ranges.is_empty() => {}
+            Ok(source) => sources.push(source),
+            Err(error) => unusable = unusable.or(Some(error)),
+        }
+    }
+    let ranges = in_slot_order(&sources).map_err(|failure| unusable.map_or(failure, Failure::Store))?;
+    let paused = &sources[..sources.len() - 1];
+    try_join_all(paused.iter().map(Source::connect)).await?;
+    let mut locks = Vec::new();
+    // Waiting for a SQLite file blocks none of its writers, so the pause starts only once the first is locked.
+    if let Some(first) = paused
+        .first()
+        .filter(|first| first.database.engine() == Engine::Sqlite)
+    {
+        locks.push(first.lock(limit).await?);
+    }
+    let (started, others) = (Instant::now(), &paused[locks.len()..]);
+    let begin = async {
+        locks.extend(try_join_all(others.iter().map(|source| source.lock(limit))).await?);
+        try_join_all(sources.iter().map(Source::begin)).await
+    };
+    let begun = timeout(
+        if paused.is_empty() { SINGLE_LIMIT } else { limit },
+        Box::pin(begin),
+    )
+    .await;
+    let point = tim_environment::clock::unix_time();
+    // A successful commit proves that the lock was held until now.
+    let released = join_all(locks.into_iter().map(Transaction::commit)).await;
+    if !paused.is_empty() {
+        *write_pause = started.elapsed().max(*write_pause);
+    }
+    let transactions = begun.map_err(|_| Failure::TimedOut(limit))??;
+    released.into_iter().collect::<Result<(), StoreError>>()?;
+    try_join_all(transactions.iter().map(Transaction::allow_idling)).await?;
+    Ok(Snapshot {
+        point,
+        write_pause: *write_pause,
+        transactions,
+        ranges,
+        step: 0,
+        behind: Behind::default(),
+        kept_alive: Instant::now(),
+    })
+}
+
+/// Fails unless exactly one database serves each slot. None does between the two commits of a cutover.
+fn in_slot_order(sources: &[Source]) -> Result<Vec<(SlotRange, usize)>, Failure> {
+    let mut ranges = Vec::new();
+    for (index, source) in sources.iter().enumerate() {
+        ranges.extend(source.ranges.iter().map(|range| (*range, index)));
+    }
+    ranges.sort_by_key(|(range, _)| range.from);
+    let end = ranges
+        .iter()
+        .try_fold(Slot(0), |next, (range, _)| match range.from {
+            from if from == next => Ok(range.until),
+            from if from < next => Err(Failure::Moved),
+            _ => Err(Failure::Unserved(next)),
+        })?;
+    match end == Slot(SLOT_COUNT) {
+        true => Ok(ranges),
+        false => Err(Failure::Unserved(end)),
+    }
+}
+
+impl Source {
+    async fn find(database: &Database) -> Result<Self, StoreError> {
+        database.refresh_level().await?;
+        let ranges = served(&database.fences().await?);
+        Ok(Self {
+            ranges,
+            database: database.clone(),
+        })
+    }
+
+    /// Opens both connections, so that no handshake prolongs the pause.
+    async fn connect(&self) -> Result<(), StoreError> {
+        let first = self.database.begin(Access::Write).await?;
+        self.database.ping().await?;
+        first.rollback().await;
+        Ok(())
+    }
+
+    /// Pauses all writes until the transaction ends.
+    async fn lock(&self, limit: Duration) -> Result<Transaction, Failure> {
+        let mut backoff = Backoff::new(self.database.engine());
+        loop {
+            match Box::pin(self.try_lock(limit)).await {
+                Ok(transaction) => return Ok(transaction),
+                Err(error) => backoff.next(&self.database, error).await?,
+            }
+        }
+    }
+
+    async fn try_lock(&self, limit: Duration) -> Result<Transaction, StoreError> {
+        let mut transaction = self.database.begin(Access::Write).await?;
+        if transaction.engine() == Engine::Postgres {
+            // Writers queue behind a waiting lock, even after this client has given up.
+            let text = format!("SET LOCAL lock_timeout = {}", limit.as_millis());
+            transaction.run_plain(summary("SET", ""), &text).await?;
+        }
+        for range in &self.ranges {
+            transaction.raise(range.from).await?;
+        }
+        Ok(transaction)
+    }
+
+    async fn begin(&self) -> Result<Transaction, Failure> {
+        let transaction = self
+            .database
+            .begin_isolated(Access::Read, Isolation::Snapshot)
+            .await?;
+        // The first query fixes the snapshot.
+        match served(&transaction.all_fences().await?) == self.ranges {
+            true => Ok(transaction),
+            false => Err(Failure::Moved),
+        }
+    }
+}
+
+fn served(fences: &[Fence]) -> Vec<SlotRange> {
+    let range = |fence: &Fence| SlotRange {
+        from: fence.from,
+        until: fence.to,
+    };
+    fences
+        .iter()
+        .filter(|fence| fence.is_serving())
+        .map(range)
+        .collect()
+}
+
+impl Transaction {
+    /// Lifts the pool's short limit on idle transactions. On MySQL this changes the session, which nothing else uses.
+    async fn allow_idling(&self) -> Result<(), StoreError> {
+        let seconds = IDLE_LIMIT.as_secs();
+        let text = match self.engine() {
+            Engine::Sqlite => return Ok(()),
+            Engine::Postgres => format!("SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'"),
+            Engine::MySql => {
+                format!("SET SESSION wait_timeout = {seconds} /*M! , idle_transaction_timeout = {seconds} */")
+            }
+        };
+        self.run_plain(summary("SET", ""), &text).await
+    }
+
+    /// Widens `settings` to cover this database.
+    async fn add_settings(&self, settings: &mut Settings) -> Result<(), StoreError> {
+        self.check_binding().await?;
+        let level = self
+            .database
+            .stored_level()
+            .map_or(FeatureLevel::BASE, |level| level.active);
+        let keys = self.check_key_state().await?;
+        settings.level = settings.level.max(level);
+        settings.oldest_key = settings.oldest_key.min(keys.completed);
+        settings.newest_key = settings.newest_key.max(keys.required);
+        if let Some(rule) = self.account_rule().await? {
+            settings.account_rule = Some(rule);
+        }
+        if let Some(record) = self.data_center_record().await?
+            && !settings.data_center.contains(&record)
+        {
+            settings.data_center.push(record);
+        }
+        Ok(())
+    }
+}
+
+impl Snapshot {
+    /// Fails unless the schema is exactly this version's: other tables or columns would be left out.
+    async fn settings(&self) -> Result<Settings, Report> {
+        let mut settings = Settings {
+            level: FeatureLevel::BASE,
+            oldest_key: u32::MAX,
+            newest_key: 1,
+            account_rule: None,
+            data_center: Vec::new(),
+        };
+        let all = SlotRange {
+            from: Slot(0),
+            until: Slot(SLOT_COUNT),
+        };
+        for transaction in &self.transactions {
+            let refused = |observed: String| {
+                Report::new(&storage::BACKUP_INCOMPATIBLE, observed).with_remedy(
+                    "back up with the version that the cluster runs, after any upgrade has finished",
+                )
+            };
+            if !transaction.is_migrated().await.map_err(|error| error.report())? {
+                let name = transaction.database.name();
+                return Err(refused(format!(
+                    "database {name} has the schema of an older version"
+                )));
+            }
+            Box::pin(transaction.check_known_schema(all))
+                .await
+                .map_err(|error| match error {
+                    StoreError::UnknownSchema { .. } => refused(error.to_string()),
+                    _ => error.report(),
+                })?;
+            Box::pin(transaction.add_settings(&mut settings))
+                .await
+                .map_err(|error| error.report())?;
+        }
+        Ok(settings)
+    }
+
+    /// Returns the next rows, or `None` after the last. The caller must not let ten minutes pass between two calls.
+    ///
+    /// # Errors
+    /// Any of a database. The snapshot is unusable afterwards.
+    pub async fn read(&mut self) -> Result<Option<Batch>, StoreError> {
+        if self.kept_alive.elapsed() >= KEEPALIVE_INTERVAL {
+            for transaction in &self.transactions {
+                transaction
+                    .rows(summary("SELECT", ""), "SELECT 1", Vec::new())
+                    .await?;
+            }
+            self.kept_alive = Instant::now();
+        }
+        while let Some(&table) = MOVING.get(self.step / self.ranges.len()) {
+            let (range, index) = self.ranges[self.step % self.ranges.len()];
+            let piece = Box::pin(self.transactions[index].read_piece(table, range, &self.behind)).await?;
+            self.behind = piece.continuation(table);
+            self.step += usize::from(piece.last);
+            if !piece.rows.is_empty() {
+                return Ok(Some(Batch {
+                    table: table.code,
+                    rows: piece.rows,
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Ends the transactions and closes their connections.
+    pub async fn close(self) {
+        for transaction in self.transactions {
+            let database = transaction.database.clone();
+            transaction.rollback().await;
+            database.close().await;
+        }
+    }
+}
