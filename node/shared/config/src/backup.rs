@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// The longest name of a Kubernetes object.
 const NAME_BYTES_MAX: usize = 253;
 
-/// Section `[backup]`. The node takes backups on request once `directory` or `s3.bucket` is set.
+/// Section `[backup]`. The node takes backups on request once `directory` or `s3.bucket` is set. Reloaded when it changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -24,6 +24,42 @@ impl Backup {
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         !self.directory.as_os_str().is_empty() || self.s3.is_enabled()
+    }
+
+    /// Returns the section that points at the backup `name` itself; `None` if it is not enabled or the name is invalid.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<Self> {
+        let mut named = (self.is_enabled() && is_backup_name(name)).then(|| self.clone())?;
+        match self.s3.prefix.trim_end_matches('/') {
+            _ if !self.s3.is_enabled() => named.directory.push(name),
+            "" => name.clone_into(&mut named.s3.prefix),
+            prefix => named.s3.prefix = format!("{prefix}/{name}"),
+        }
+        Some(named)
+    }
+
+    /// Returns the section that points at `place`: a directory, or `s3://BUCKET/PREFIX` with this section's other S3 settings.
+    ///
+    /// # Errors
+    /// The place is malformed, or the S3 settings are incomplete.
+    pub fn at(&self, place: &str) -> Result<Self, LoadError> {
+        let mut section = Self::default();
+        match place.split_once("://") {
+            None if !place.is_empty() => section.directory = place.into(),
+            Some(("s3", path)) if !path.is_empty() && !path.starts_with('/') && !path.contains('@') => {
+                let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+                section.s3 = S3 {
+                    bucket: bucket.to_owned(),
+                    prefix: prefix.to_owned(),
+                    ..self.s3.clone()
+                };
+            }
+            _ => {
+                let (shown, valid) = (crate::shown_address(place), "a directory, or s3://BUCKET/PREFIX");
+                return Err(LoadError::invalid("the place of the backup", &shown, valid));
+            }
+        }
+        section.validate().map(|()| section)
     }
 
     /// Checks the section.
@@ -47,4 +83,50 @@ impl Backup {
 #[must_use]
 pub fn is_backup_name(name: &str) -> bool {
     is_word(name, "-_.") && !name.starts_with('.') && name.len() <= NAME_BYTES_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bucket() -> Backup {
+        toml::from_str(
+            "[s3]\nbucket = 'b'\nprefix = 'p/'\naccess_key_id_file = '/i'\nsecret_access_key_file = '/s'",
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn a_name_stays_inside_the_configured_place() {
+        let directory = Backup::default().at("/backups").unwrap();
+        assert_eq!(
+            directory.named("a.1").unwrap().directory,
+            PathBuf::from("/backups/a.1")
+        );
+        assert_eq!(bucket().named("a.1").unwrap().s3.prefix, "p/a.1");
+        for name in ["", "..", "../a", "a/b", "/a", &"a".repeat(254)] {
+            assert_eq!(directory.named(name), None, "{name}");
+        }
+        assert_eq!(Backup::default().named("a"), None);
+    }
+
+    #[test]
+    fn a_place_is_a_directory_or_a_prefix_with_the_configured_credentials() {
+        let other = bucket().at("s3://other/x/y").unwrap().s3;
+        assert_eq!((other.bucket.as_str(), other.prefix.as_str()), ("other", "x/y"));
+        assert_eq!(other.access_key_id_file, bucket().s3.access_key_id_file);
+        assert_eq!(bucket().at("here").unwrap().s3, S3::default());
+        for place in [
+            "",
+            "s3://",
+            "s3:///x",
+            "s3://b/../x",
+            "gs://b/x",
+            "s3://id:hunter2@b/x",
+        ] {
+            let error = bucket().at(place).unwrap_err().to_string();
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+        assert!(Backup::default().at("s3://b/x").is_err());
+    }
 }

@@ -2,6 +2,7 @@
 
 mod account_id;
 mod admin_socket;
+mod backup;
 mod big_data;
 mod client_frame;
 mod cluster_messages;
@@ -34,6 +35,7 @@ pub type Check = fn(&[u8]);
 pub const TARGETS: &[(&str, Check)] = &[
     ("account_id", account_id::check),
     ("admin_socket", admin_socket::check),
+    ("backup", backup::check),
     ("big_data", big_data::check),
     ("client_frame", client_frame::check),
     ("cluster_messages", cluster_messages::check),

@@ -4,11 +4,13 @@
 //! [`SCHEMA_URL`] names. A test refuses a name that is used and not listed here.
 
 mod attributes;
+mod backups;
 mod federation;
 mod metrics;
 mod spans;
 
 pub use attributes::*;
+pub use backups::*;
 pub use federation::*;
 pub use metrics::*;
 pub use spans::*;

@@ -238,6 +238,8 @@ pub static SPANS: &[&SpanName] = &[
     &PRESENCE_REDIS,
     &DELIVER,
     &REPARTITION,
+    &super::BACKUP_CREATE,
+    &super::BACKUP_RESTORE,
     &RECONCILE,
     &PASSWORD_LOOKUP,
     &ROOM_ALIGN,

@@ -1,0 +1,195 @@
+//! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication tag.
+
+use crate::{Cipher, Error, FORMAT, hex, is_id};
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+const MALFORMED: Error = Error::Damaged("it is truncated or malformed");
+
+/// Describes a complete backup. It holds no secret.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Manifest {
+    /// See [`FORMAT`].
+    pub format: u32,
+    /// Random. Names the directory of the segments, and salts their key.
+    pub id: String,
+    /// The ID of the cluster that was backed up.
+    pub cluster: String,
+    /// The version that wrote the backup.
+    pub version: String,
+    /// The point in time that the backup contains.
+    pub point_unix_ms: i64,
+    /// When the last segment was written.
+    pub finished_unix_ms: i64,
+    /// The longest pause of writes.
+    pub write_pause_ms: u32,
+    /// The schema version of the rows.
+    pub schema: i64,
+    /// The cluster's active feature level.
+    pub feature_level: u8,
+    /// The storage keys that rows may have, oldest first. The last one encrypts the segments.
+    pub keys: Vec<Key>,
+    /// Identifies the first storage key, from which row keys derive.
+    pub key_check: String,
+    /// A keyed hash of the settings from which account IDs derive.
+    pub account_rule: Option<String>,
+    /// The distinct copies of the data centre's record.
+    pub data_center: Vec<String>,
+    /// The cluster's ID in its network.
+    pub federation_id: Option<String>,
+    /// The number of rows.
+    pub rows: u64,
+    /// The number of attachment files.
+    pub attachments: u64,
+    /// Attachments that were left out because their file no longer existed.
+    pub attachments_missing: u64,
+    /// The number of segments.
+    pub segments: u64,
+    /// The total size of the segments.
+    pub bytes: u64,
+    /// See [`crate::segment::Sequence::digest`].
+    pub digest: String,
+}
+
+/// Identifies a storage key without revealing it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Key {
+    /// Its line in the key file, from 1.
+    pub generation: u32,
+    /// A hash of it.
+    pub hash: String,
+}
+
+impl std::fmt::Display for Key {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}-{}", self.generation, self.hash)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Trailer {
+    sha256: String,
+    tag: String,
+}
+
+/// The field that every format keeps.
+#[derive(Deserialize)]
+struct Versioned {
+    format: u32,
+}
+
+impl Manifest {
+    /// Returns the newest key that a restore needs.
+    #[must_use]
+    pub fn newest_key(&self) -> Key {
+        self.keys.last().cloned().unwrap_or_default()
+    }
+
+    /// Returns the contents of the file.
+    ///
+    /// # Errors
+    /// None in practice: a manifest is plain data.
+    pub fn encode(&self, cipher: &Cipher) -> Result<Vec<u8>, Error> {
+        let body = serde_json::to_string(self).map_err(|_| MALFORMED)?;
+        let trailer = Trailer {
+            sha256: hex(digest(&SHA256, body.as_bytes()).as_ref()),
+            tag: hex(&cipher.manifest_tag(body.as_bytes())?),
+        };
+        let trailer = serde_json::to_string(&trailer).map_err(|_| MALFORMED)?;
+        Ok(format!("{body}\n{trailer}\n").into_bytes())
+    }
+}
+
+/// A manifest whose checksum is right.
+#[derive(Debug)]
+pub struct ManifestFile {
+    /// The contents, which are not authenticated yet.
+    pub manifest: Manifest,
+    body: String,
+    tag: String,
+}
+
+impl ManifestFile {
+    /// The largest valid file.
+    pub const BYTES_MAX: u64 = 1 << 20;
+
+    /// Decodes the file.
+    ///
+    /// # Errors
+    /// It is damaged, or has another format.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
+        let text = std::str::from_utf8(bytes).map_err(|_| MALFORMED)?;
+        let (body, trailer) = text.split_once('\n').ok_or(MALFORMED)?;
+        let Trailer { sha256, tag } = serde_json::from_str(trailer).map_err(|_| MALFORMED)?;
+        if hex(digest(&SHA256, body.as_bytes()).as_ref()) != sha256 {
+            return Err(Error::Damaged("its checksum is wrong"));
+        }
+        let Versioned { format } = serde_json::from_str(body).map_err(|_| MALFORMED)?;
+        if format != FORMAT {
+            return Err(Error::Format(format));
+        }
+        let manifest: Manifest = serde_json::from_str(body).map_err(|_| MALFORMED)?;
+        if !is_id(&manifest.id) || manifest.keys.is_empty() {
+            return Err(MALFORMED);
+        }
+        let body = body.to_owned();
+        Ok(Self { manifest, body, tag })
+    }
+
+    /// Checks that a holder of the key wrote the manifest.
+    ///
+    /// # Errors
+    /// It was modified.
+    pub fn authenticate(&self, cipher: &Cipher) -> Result<(), Error> {
+        let expected = hex(&cipher.manifest_tag(self.body.as_bytes())?);
+        verify_slices_are_equal(expected.as_bytes(), self.tag.as_bytes())
+            .map_err(|_| Error::Damaged("its authentication tag is wrong"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn manifest() -> Manifest {
+        Manifest {
+            format: FORMAT,
+            id: "a".repeat(32),
+            keys: vec![Key::default()],
+            ..Manifest::default()
+        }
+    }
+
+    #[test]
+    fn every_changed_or_missing_byte_is_detected() {
+        let cipher = Cipher::new(&[1; 32]).unwrap();
+        let read = |bytes: &[u8]| {
+            let file = ManifestFile::decode(bytes)?;
+            file.authenticate(&cipher).map(|()| file.manifest)
+        };
+        let bytes = manifest().encode(&cipher).unwrap();
+        assert_eq!(read(&bytes), Ok(manifest()));
+        // The final line feed carries nothing.
+        for position in 0..bytes.len() - 1 {
+            let mut changed = bytes.clone();
+            changed[position] ^= 1;
+            assert!(read(&changed).is_err() && read(&bytes[..position]).is_err());
+        }
+        let forged = manifest().encode(&Cipher::new(&[2; 32]).unwrap()).unwrap();
+        assert!(ManifestFile::decode(&forged).is_ok() && read(&forged).is_err());
+    }
+
+    #[test]
+    fn newer_format_and_an_id_that_is_a_path_are_refused() {
+        let cipher = Cipher::new(&[1; 32]).unwrap();
+        let error = |manifest: Manifest| ManifestFile::decode(&manifest.encode(&cipher).unwrap()).err();
+        let (format, id) = (FORMAT + 1, "../other".to_owned());
+        assert_eq!(
+            error(Manifest { format, ..manifest() }),
+            Some(Error::Format(format))
+        );
+        assert_eq!(error(Manifest { id, ..manifest() }), Some(MALFORMED));
+    }
+}

@@ -1,0 +1,138 @@
+//! A segment: ciphertext, AES-256-GCM tag, and a SHA-256 checksum of both, which can be checked without the key.
+
+use crate::{Error, hex};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::digest::{Context, SHA256, digest};
+
+/// A writer ends a segment once it holds this many bytes of records.
+pub const TARGET_BYTES: usize = 4 << 20;
+/// The largest valid segment. One row can have three columns of 8 MiB.
+pub const BYTES_MAX: u64 = 32 << 20;
+
+const CHECKSUM_BYTES: usize = 32;
+/// The counter of the manifest's nonce. No segment has this index.
+const MANIFEST_COUNTER: u64 = u64::MAX;
+const CIPHER_FAILED: Error = Error::Damaged("the cipher failed");
+
+/// The key of one backup. Nonces count, so a key must write only one backup, and each file once.
+#[derive(Debug)]
+pub struct Cipher(LessSafeKey);
+
+impl Cipher {
+    /// Creates a cipher.
+    ///
+    /// # Errors
+    /// None in practice: the key has the right length.
+    pub fn new(key: &[u8; 32]) -> Result<Self, Error> {
+        let key = UnboundKey::new(&AES_256_GCM, key).map_err(|_| CIPHER_FAILED)?;
+        Ok(Self(LessSafeKey::new(key)))
+    }
+
+    /// Turns encoded records into the segment at `index`.
+    ///
+    /// # Errors
+    /// None in practice.
+    pub fn encrypt(&self, index: u64, mut bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
+        self.0
+            .seal_in_place_append_tag(nonce(index), Aad::empty(), &mut bytes)
+            .map_err(|_| CIPHER_FAILED)?;
+        let checksum = digest(&SHA256, &bytes);
+        bytes.extend_from_slice(checksum.as_ref());
+        Ok(bytes)
+    }
+
+    /// Reverses [`Self::encrypt`].
+    ///
+    /// # Errors
+    /// The segment was modified, or belongs to another index or backup.
+    pub fn decrypt(&self, index: u64, mut segment: Vec<u8>) -> Result<Vec<u8>, Error> {
+        segment.truncate(segment.len().saturating_sub(CHECKSUM_BYTES));
+        let plain = self.0.open_in_place(nonce(index), Aad::empty(), &mut segment);
+        let length = plain.map_err(|_| Error::Damaged("it does not decrypt"))?.len();
+        segment.truncate(length);
+        Ok(segment)
+    }
+
+    /// Returns the tag that authenticates a manifest.
+    pub(crate) fn manifest_tag(&self, body: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut tag = Vec::new();
+        self.0
+            .seal_in_place_append_tag(nonce(MANIFEST_COUNTER), Aad::from(body), &mut tag)
+            .map_err(|_| CIPHER_FAILED)?;
+        Ok(tag)
+    }
+}
+
+fn nonce(counter: u64) -> Nonce {
+    let mut nonce = [0; NONCE_LEN];
+    nonce[NONCE_LEN - 8..].copy_from_slice(&counter.to_be_bytes());
+    Nonce::assume_unique_for_key(nonce)
+}
+
+/// Checks a segment's checksum.
+///
+/// # Errors
+/// The segment was truncated or modified.
+pub fn check(segment: &[u8]) -> Result<(), Error> {
+    match segment.split_last_chunk::<CHECKSUM_BYTES>() {
+        Some((content, checksum)) if digest(&SHA256, content).as_ref() == checksum => Ok(()),
+        _ => Err(Error::Damaged("its checksum is wrong")),
+    }
+}
+
+/// What a manifest records about the sequence of segments.
+#[derive(Clone)]
+pub struct Sequence {
+    /// The number of segments.
+    pub count: u64,
+    /// Their total size.
+    pub bytes: u64,
+    checksums: Context,
+}
+
+impl Default for Sequence {
+    fn default() -> Self {
+        Self {
+            count: 0,
+            bytes: 0,
+            checksums: Context::new(&SHA256),
+        }
+    }
+}
+
+impl Sequence {
+    /// Appends a segment.
+    pub fn push(&mut self, segment: &[u8]) {
+        self.count += 1;
+        self.bytes += segment.len() as u64;
+        self.checksums
+            .update(&segment[segment.len().saturating_sub(CHECKSUM_BYTES)..]);
+    }
+
+    /// Returns the SHA-256 of the segments' checksums, in order.
+    #[must_use]
+    pub fn digest(&self) -> String {
+        hex(self.checksums.clone().finish().as_ref())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn segment_decrypts_only_unchanged_at_its_index_and_with_its_key() {
+        let [cipher, other] = [1, 2].map(|byte| Cipher::new(&[byte; 32]).unwrap());
+        let segment = cipher.encrypt(3, b"records".to_vec()).unwrap();
+        assert_eq!(check(&segment), Ok(()));
+        assert_eq!(cipher.decrypt(3, segment.clone()).unwrap(), b"records");
+        assert!(cipher.decrypt(4, segment.clone()).is_err());
+        assert!(other.decrypt(3, segment.clone()).is_err());
+        for position in 0..segment.len() {
+            let mut changed = segment.clone();
+            changed[position] ^= 1;
+            assert!(check(&changed).is_err() && check(&segment[..position]).is_err());
+            assert!(cipher.decrypt(3, segment[..position].to_vec()).is_err());
+        }
+    }
+}

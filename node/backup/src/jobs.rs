@@ -1,0 +1,243 @@
+//! Runs named backups and their deletions in the background, for the operator's control API.
+//!
+//! A complete backup is known from its manifest. Everything else is kept in memory, so after a restart it is absent.
+
+use crate::cluster::Cluster;
+use crate::create::{Progress, create};
+use crate::place::Place;
+use futures::FutureExt as _;
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
+use tim_backup_format::Manifest;
+use tim_catalogue::{Report, command_line, storage};
+use tim_store::Store;
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
+
+/// The most backups that are running, being deleted or remembered as failed.
+const JOBS_MAX: usize = 64;
+
+/// The state of a named backup.
+#[derive(Debug)]
+pub enum Status {
+    /// It is not complete, and this node is not working on it.
+    Absent,
+    /// This node is writing it.
+    Running(Arc<Progress>),
+    /// It has a manifest.
+    Complete(Box<Manifest>),
+    /// This node's last attempt failed, or the place holds an unusable backup.
+    Failed(Report),
+    /// This node is deleting it.
+    Deleting,
+}
+
+type Task = JoinHandle<Result<(), Report>>;
+
+enum Job {
+    Running(Task, Arc<Progress>),
+    Deleting(Task),
+    Failed(Report),
+    DeletionFailed(Report),
+}
+
+type Table = BTreeMap<String, Job>;
+
+/// One node's backups. Each call returns the backup's place and its status afterwards.
+pub struct Jobs {
+    cluster: Cluster,
+    store: Store,
+    config: RwLock<tim_config::Backup>,
+    /// Locked for a whole call, so that calls do not interleave.
+    table: Mutex<Table>,
+}
+
+/// Replaces finished tasks by their failure, if any.
+fn collect(table: &mut Table) {
+    table.retain(|_, job| {
+        let is_deletion = matches!(job, Job::Deleting(_));
+        let (Job::Running(task, _) | Job::Deleting(task)) = job else {
+            return true;
+        };
+        let report = match task.now_or_never() {
+            None => return true,
+            Some(Ok(Ok(()))) => return false,
+            Some(Ok(Err(report))) => report,
+            Some(Err(error)) => Report::new(&command_line::UNEXPECTED, error.to_string()),
+        };
+        *job = if is_deletion {
+            Job::DeletionFailed(report)
+        } else {
+            Job::Failed(report)
+        };
+        true
+    });
+}
+
+fn make_room(table: &mut Table) -> Result<(), Report> {
+    if table.len() >= JOBS_MAX {
+        table.retain(|_, job| matches!(job, Job::Running(..) | Job::Deleting(_)));
+    }
+    match table.len() < JOBS_MAX {
+        true => Ok(()),
+        false => Err(Report::new(
+            &storage::BACKUP_BUSY,
+            format!("{JOBS_MAX} backups are in progress"),
+        )),
+    }
+}
+
+impl Jobs {
+    /// Starts nothing.
+    #[must_use]
+    pub fn new(cluster: Cluster, store: Store, config: tim_config::Backup) -> Self {
+        Self {
+            cluster,
+            store,
+            config: RwLock::new(config),
+            table: Mutex::default(),
+        }
+    }
+
+    /// Sets the place for later calls.
+    pub fn configure(&self, config: &tim_config::Backup) {
+        self.config
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone_from(config);
+    }
+
+    fn place(&self, name: &str) -> Result<Place, Report> {
+        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let observed = match config.named(name) {
+            Some(named) => return Place::open(&named),
+            None if config.is_enabled() => "the name of the backup is invalid",
+            None => "this node has neither backup.directory nor backup.s3.bucket",
+        };
+        Err(Report::new(&storage::BACKUP_REQUEST_INVALID, observed))
+    }
+
+    /// Returns what the manifest says, if there is one.
+    async fn stored(&self, place: &Place) -> Result<Option<Status>, Report> {
+        Ok(match place.manifest().await {
+            Ok(None) => None,
+            Ok(Some(file)) if file.manifest.cluster == self.cluster.id => {
+                Some(Status::Complete(Box::new(file.manifest)))
+            }
+            Ok(Some(file)) => Some(Status::Failed(
+                place.in_use(&format!("a backup of cluster {}", file.manifest.cluster)),
+            )),
+            Err(report) if *report.cause() == storage::BACKUP_STORE => return Err(report),
+            Err(report) => Some(Status::Failed(report)),
+        })
+    }
+
+    /// Returns the status of a backup.
+    ///
+    /// # Errors
+    /// The request is invalid, or the place cannot be read.
+    #[crate::boxed]
+    pub async fn status(&self, name: &str) -> Result<(Place, Status), Report> {
+        let place = self.place(name)?;
+        let mut table = self.table.lock().await;
+        collect(&mut table);
+        let status = match table.get(name) {
+            Some(Job::Running(_, progress)) => Status::Running(Arc::clone(progress)),
+            Some(Job::Deleting(_)) => Status::Deleting,
+            Some(Job::Failed(report)) => match self.stored(&place).await {
+                Ok(Some(status)) => status,
+                _ => Status::Failed(report.clone()),
+            },
+            Some(Job::DeletionFailed(_)) | None => self.stored(&place).await?.unwrap_or(Status::Absent),
+        };
+        Ok((place, status))
+    }
+
+    /// Starts a backup, unless it is running or has a manifest.
+    ///
+    /// # Errors
+    /// The request is invalid, the place cannot be read, or the node is busy.
+    #[crate::boxed]
+    pub async fn start(&self, name: &str) -> Result<(Place, Status), Report> {
+        let place = self.place(name)?;
+        let mut table = self.table.lock().await;
+        collect(&mut table);
+        if let Some(Job::Running(_, progress)) = table.get(name) {
+            return Ok((place, Status::Running(Arc::clone(progress))));
+        }
+        if let Some(status) = self.stored(&place).await? {
+            return Ok((place, status));
+        }
+        for (other, job) in table.iter() {
+            let observed = match job {
+                Job::Running(..) => format!("backup {other} is running"),
+                Job::Deleting(_) if other == name => format!("backup {other} is being deleted"),
+                _ => continue,
+            };
+            return Err(Report::new(&storage::BACKUP_BUSY, observed));
+        }
+        make_room(&mut table)?;
+        let progress = Arc::<Progress>::default();
+        let task = tokio::spawn(run(
+            self.cluster.clone(),
+            self.store.clone(),
+            place.clone(),
+            Arc::clone(&progress),
+        ));
+        table.insert(name.to_owned(), Job::Running(task, Arc::clone(&progress)));
+        Ok((place, Status::Running(progress)))
+    }
+
+    /// Stops a backup, deletes its manifest, and starts to delete its segments.
+    ///
+    /// # Errors
+    /// The request is invalid, the place fails, or the backup is another cluster's.
+    #[crate::boxed]
+    pub async fn delete(&self, name: &str) -> Result<(Place, Status), Report> {
+        let place = self.place(name)?;
+        let mut table = self.table.lock().await;
+        collect(&mut table);
+        if let Some(Job::Deleting(_)) = table.get(name) {
+            return Ok((place, Status::Deleting));
+        }
+        match table.remove(name) {
+            Some(Job::Running(task, _)) => {
+                task.abort();
+                let _ = task.await;
+            }
+            Some(Job::DeletionFailed(report)) => return Err(report),
+            _ => {}
+        }
+        match self.stored(&place).await? {
+            Some(Status::Failed(report)) if *report.cause() == storage::BACKUP_PLACE_IN_USE => {
+                return Err(report);
+            }
+            Some(_) => place.delete_manifest().await?,
+            None if place.attempts().await?.is_empty() => return Ok((place, Status::Absent)),
+            None => {}
+        }
+        make_room(&mut table)?;
+        let deleted = place.clone();
+        let task = tokio::spawn(async move { deleted.delete_all_segments().await });
+        table.insert(name.to_owned(), Job::Deleting(task));
+        Ok((place, Status::Deleting))
+    }
+}
+
+async fn run(cluster: Cluster, store: Store, place: Place, progress: Arc<Progress>) -> Result<(), Report> {
+    tracing::info!(%place, "backup started");
+    let result = create(&cluster, &store, &place, &progress).await;
+    match &result {
+        Ok(manifest) => tracing::info!(
+            %place,
+            rows = manifest.rows,
+            attachments = manifest.attachments,
+            attachments_missing = manifest.attachments_missing,
+            bytes = manifest.bytes,
+            write_pause_ms = manifest.write_pause_ms,
+            "backup complete"
+        ),
+        Err(report) => tracing::warn!(code = report.cause().code, "backup failed: {report}"),
+    }
+    result.map(drop)
+}

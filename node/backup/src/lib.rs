@@ -1,0 +1,26 @@
+//! Takes, verifies and restores backups of a cluster's databases and attachments.
+//!
+//! `tim-store` provides the snapshot and writes the rows, and `tim-backup-format` encodes the files. This crate moves them
+//! between the two and an object store, one segment at a time.
+
+#![warn(clippy::disallowed_methods)]
+
+mod cluster;
+mod create;
+mod jobs;
+mod objects;
+mod place;
+mod restore;
+mod segments;
+mod verify;
+
+/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
+use async_recursion::async_recursion as boxed;
+
+pub use cluster::{Cluster, DataCenterRule};
+pub use create::{Progress, create};
+pub use jobs::{Jobs, Status};
+pub use place::Place;
+pub use restore::{Target, restore};
+pub use tim_backup_format::Manifest;
+pub use verify::verify;

@@ -1,0 +1,90 @@
+//! A directory, or a prefix in a bucket.
+
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{GetResult, ObjectStore, ObjectStoreExt as _};
+use std::fmt::Display;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tim_catalogue::{Cause, Report};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Objects {
+    pub(crate) store: Arc<dyn ObjectStore>,
+    pub(crate) prefix: Path,
+    /// Present unless this is a bucket. It need not exist.
+    pub(crate) directory: Option<PathBuf>,
+    /// The absolute path, or `s3://BUCKET/PREFIX`.
+    pub(crate) shown: String,
+    /// The code under which failures are reported.
+    cause: &'static Cause,
+}
+
+/// As `canonicalize`, for a path whose last components may not exist.
+fn resolve(path: &std::path::Path) -> io::Result<PathBuf> {
+    let path = std::path::absolute(path)?;
+    match (path.canonicalize(), path.parent(), path.file_name()) {
+        (Err(error), Some(parent), Some(name)) if error.kind() == io::ErrorKind::NotFound => {
+            Ok(resolve(parent)?.join(name))
+        }
+        (result, ..) => result,
+    }
+}
+
+/// Turns "not found" into `None`.
+pub(crate) fn if_found<T>(result: object_store::Result<T>) -> object_store::Result<Option<T>> {
+    match result {
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+impl Objects {
+    /// Selects the bucket if there is one. It neither connects nor creates anything.
+    pub(crate) fn open(
+        directory: &std::path::Path,
+        s3: &tim_config::S3,
+        cause: &'static Cause,
+    ) -> Result<Self, Report> {
+        if s3.is_enabled() {
+            let prefix = Path::from(s3.prefix.as_str());
+            let shown = format!("s3://{}/{prefix}", s3.bucket);
+            let client =
+                tim_blobs::s3_client(s3).map_err(|error| Report::new(cause, format!("{shown}: {error}")))?;
+            return Ok(Self {
+                store: Arc::new(client),
+                prefix,
+                directory: None,
+                shown,
+                cause,
+            });
+        }
+        let failed = |error: &dyn Display| Report::new(cause, format!("{}: {error}", directory.display()));
+        let resolved = resolve(directory).map_err(|error| failed(&error))?;
+        Ok(Self {
+            store: Arc::new(LocalFileSystem::new().with_fsync(true)),
+            prefix: Path::from_absolute_path(&resolved).map_err(|error| failed(&error))?,
+            shown: resolved.display().to_string(),
+            directory: Some(resolved),
+            cause,
+        })
+    }
+
+    /// `name` may contain slashes.
+    pub(crate) fn path(&self, name: &str) -> Path {
+        name.split('/')
+            .fold(self.prefix.clone(), |path, part| path.join(part))
+    }
+
+    pub(crate) fn failed(&self, error: impl Display) -> Report {
+        // An S3 error can quote a response of several lines.
+        let observed = format!("{}: {error}", self.shown).replace(['\r', '\n'], " ");
+        Report::new(self.cause, observed)
+    }
+
+    /// Begins to read an object, if it exists.
+    pub(crate) async fn get(&self, name: &str) -> Result<Option<GetResult>, Report> {
+        if_found(self.store.get(&self.path(name)).await).map_err(|error| self.failed(error))
+    }
+}

@@ -1,0 +1,204 @@
+//! Restores a backup into empty databases. Several processes may try at once: one takes the lease, and the others wait.
+
+use crate::cluster::Cluster;
+use crate::objects::{Objects, if_found};
+use crate::place::Place;
+use crate::segments::{Reader, to_batch};
+use crate::verify::{Opened, incompatible};
+use object_store::ObjectStoreExt as _;
+use object_store::buffered::BufWriter;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_backup_format::{Manifest, Record, hex};
+use tim_catalogue::Report;
+use tim_core::feature::FeatureLevel;
+use tim_core::id::MessageKey;
+use tim_core::map::PartitionMap;
+use tim_store::attachment::object_name;
+use tim_store::backup::{Checksums, Lease, Restore, Settings, Writer};
+use tim_telemetry::{Kind, Span, names};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{Instant, sleep};
+
+/// How often a waiting process reads the lease.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The smallest part that S3 accepts.
+const PART_BYTES: usize = 5 << 20;
+
+/// What a backup is restored into.
+pub struct Target {
+    /// The new cluster.
+    pub cluster: Cluster,
+    /// Its databases.
+    pub databases: Restore,
+    /// Its initial partition map.
+    pub map: PartitionMap,
+    /// A lease that has not changed for this long is taken over. Its holder renews it every 2 s.
+    pub lease_timeout: Duration,
+}
+
+/// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored from this place.
+///
+/// # Errors
+/// The backup is unusable or does not fit, or a database is not empty: nothing was changed. After any other error the
+/// databases are not served, and the restore can be repeated.
+#[crate::boxed]
+pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>, Report> {
+    let mut span = Span::root_always(&names::BACKUP_RESTORE, Kind::Internal);
+    let result = Box::pin(target.restore(place)).await;
+    if let Err(report) = &result {
+        span.fail(report.cause().name);
+    }
+    result
+}
+
+impl Target {
+    async fn restore(&self, place: &Place) -> Result<Option<Manifest>, Report> {
+        let Some(mut lease) = self.await_lease().await? else {
+            return Ok(None);
+        };
+        let backup = Opened::open(place, Some(self.databases.store())).await?;
+        let settings = self.settings(place, &backup.manifest)?;
+        let files = self.cluster.attachment_store()?;
+        tracing::info!(%place, bytes = backup.manifest.bytes, "checking the backup");
+        Box::pin(backup.verify()).await?;
+        let writer = loop {
+            if let Some(writer) = self.databases.claim(lease, &self.map, &settings).await? {
+                break writer;
+            }
+            sleep(POLL_INTERVAL).await;
+            match self.await_lease().await? {
+                Some(seen) => lease = seen,
+                None => return Ok(None),
+            }
+        };
+        let copied = tokio::select! {
+            copied = Box::pin(copy(&backup, &writer, files.as_ref())) => copied,
+            never = Box::pin(writer.keep_alive()) => match never {},
+        };
+        if copied.is_err() {
+            writer.release().await;
+        }
+        copied.map(|()| Some(backup.manifest))
+    }
+
+    /// Returns the lease once it is free or has expired, or `None` once the databases are restored.
+    async fn await_lease(&self) -> Result<Option<Lease>, Report> {
+        let mut seen: Option<(Lease, Instant)> = None;
+        loop {
+            let Some(lease) = Box::pin(self.databases.inspect()).await? else {
+                return Ok(None);
+            };
+            match seen {
+                _ if !lease.is_held() => return Ok(Some(lease)),
+                Some((same, since)) if same == lease && since.elapsed() >= self.lease_timeout => {
+                    return Ok(Some(lease));
+                }
+                Some((same, _)) if same == lease => {}
+                Some(_) => seen = Some((lease, Instant::now())),
+                None => {
+                    let seconds = self.lease_timeout.as_secs();
+                    tracing::info!(
+                        "waiting for another restore; taking over if it makes no progress for {seconds} s"
+                    );
+                    seen = Some((lease, Instant::now()));
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Checks that the cluster is configured for this backup.
+    fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
+        let refused = |reason: &str, remedy: &str| Err(incompatible(place, reason).with_remedy(remedy));
+        let rule = hex(self.databases.store().account_rule_check());
+        if manifest
+            .account_rule
+            .as_ref()
+            .is_some_and(|needed| *needed != rule)
+        {
+            return refused(
+                "has account IDs that were created with other settings",
+                "set accounts.ids, salt, seed and mask_seed as in the cluster that was backed up",
+            );
+        }
+        if manifest.attachments > 0 && !self.cluster.attachments.is_enabled() {
+            return refused(
+                "has attachments, but the cluster has no attachment store",
+                "configure spec.attachments, or the section [attachments]",
+            );
+        }
+        if let (Some(needed), Some(own)) = (&manifest.federation_id, &self.cluster.federation_id)
+            && needed != own
+        {
+            return refused(
+                &format!("belongs to {needed} in its network, but the federation key is that of {own}"),
+                "supply the original cluster.key; if it is lost, restore without spec.federation and add that afterwards",
+            );
+        }
+        Ok(Settings {
+            level: FeatureLevel::clamped(manifest.feature_level),
+            oldest_key: manifest.keys.first().map_or(1, |key| key.generation),
+            newest_key: manifest.newest_key().generation,
+            account_rule: None,
+            data_center: (self.cluster.data_center)(&manifest.data_center)?
+                .into_iter()
+                .collect(),
+        })
+    }
+}
+
+async fn copy(backup: &Opened<'_>, writer: &Writer<'_>, files: Option<&Objects>) -> Result<(), Report> {
+    tracing::info!(
+        rows = backup.manifest.rows,
+        attachments = backup.manifest.attachments,
+        "restoring"
+    );
+    Box::pin(writer.clear()).await?;
+    let (mut reader, mut written) = (backup.reader(), Checksums::default());
+    while let Some(record) = reader.read().await? {
+        match (record, files) {
+            (Record::Rows { table, rows }, _) => {
+                Box::pin(writer.write(to_batch(table, rows), &mut written)).await?
+            }
+            (Record::File { id, size }, Some(files)) => {
+                Box::pin(copy_file(&mut reader, files, MessageKey(id), size)).await?
+            }
+            // The content of a file that already exists.
+            _ => {}
+        }
+    }
+    backup.check_totals(&reader)?;
+    tracing::info!("verifying the restored rows");
+    Box::pin(writer.finish(&written)).await
+}
+
+/// Writes the file whose content the reader yields next. Files never change, so one of the same name and size is kept.
+async fn copy_file(
+    reader: &mut Reader<'_>,
+    files: &Objects,
+    id: MessageKey,
+    size: u64,
+) -> Result<(), Report> {
+    let path = files.path(&object_name(id));
+    let existing = if_found(files.store.head(&path).await).map_err(|error| files.failed(error))?;
+    if existing.is_some_and(|existing| existing.size == size) {
+        return Ok(());
+    }
+    let mut file =
+        BufWriter::with_capacity(Arc::clone(&files.store), path, PART_BYTES).with_max_concurrency(1);
+    while reader.stream.tally.remaining > 0 {
+        let written = match reader.read().await {
+            Ok(Some(Record::Content(content))) => {
+                file.put(content).await.map_err(|error| files.failed(error))
+            }
+            Ok(_) => Err(files.failed("the backup ends within a file")),
+            Err(report) => Err(report),
+        };
+        if written.is_err() {
+            let _ = file.abort().await;
+            return written;
+        }
+    }
+    file.shutdown().await.map_err(|error| files.failed(error))
+}

@@ -1,0 +1,130 @@
+//! Opens a backup, and checks all of it.
+
+use crate::place::Place;
+use crate::segments::{self, Reader, to_batch};
+use std::sync::Arc;
+use tim_backup_format::{Cipher, Error, Manifest, Record, hex};
+use tim_catalogue::{Report, storage};
+use tim_core::feature::FeatureLevel;
+use tim_store::Store;
+use tim_store::migration::SCHEMA_VERSION;
+
+/// A backup whose manifest has been checked.
+pub(crate) struct Opened<'a> {
+    place: &'a Place,
+    pub(crate) manifest: Manifest,
+    /// Absent without the storage key.
+    cipher: Option<Arc<Cipher>>,
+}
+
+/// Reads a whole backup. With the keys of a `store` it decrypts and decodes everything; without, it compares checksums.
+///
+/// # Errors
+/// The backup is missing, damaged or too new, or the keys do not open it.
+#[crate::boxed]
+pub async fn verify(place: &Place, store: Option<&Store>) -> Result<Manifest, Report> {
+    let opened = Opened::open(place, store).await?;
+    opened.verify().await?;
+    Ok(opened.manifest)
+}
+
+pub(crate) fn incompatible(place: &Place, reason: &str) -> Report {
+    Report::new(&storage::BACKUP_INCOMPATIBLE, format!("{place} {reason}"))
+}
+
+fn check_keys(place: &Place, manifest: &Manifest, store: &Store) -> Result<(), Report> {
+    let refused = |reason: String| {
+        Err(Report::new(
+            &storage::BACKUP_KEY_MISSING,
+            format!("{place} needs {reason}"),
+        ))
+    };
+    if manifest.key_check != hex(store.storage_key_check()) {
+        let (key, cluster) = (manifest.newest_key(), &manifest.cluster);
+        return refused(format!(
+            "storage key {key} of cluster {cluster}, but the key file is another cluster's"
+        ));
+    }
+    for key in &manifest.keys {
+        if store
+            .key_hash(key.generation)
+            .map(|hash| format!("{hash:08x}"))
+            .as_ref()
+            != Some(&key.hash)
+        {
+            let line = key.generation;
+            return refused(format!(
+                "storage key {key}, which is retired or not on line {line} of the key file"
+            ));
+        }
+    }
+    Ok(())
+}
+
+impl<'a> Opened<'a> {
+    pub(crate) async fn open(place: &'a Place, store: Option<&Store>) -> Result<Self, Report> {
+        let missing = || {
+            Report::new(
+                &storage::BACKUP_NOT_FOUND,
+                format!("{place} holds no complete backup"),
+            )
+        };
+        let file = place.manifest().await?.ok_or_else(missing)?;
+        let manifest = &file.manifest;
+        if manifest.schema > SCHEMA_VERSION || manifest.feature_level > FeatureLevel::SUPPORTED.0 {
+            let reason = format!(
+                "was written by version {}, whose data this version cannot read",
+                manifest.version
+            );
+            return Err(incompatible(place, &reason));
+        }
+        let mut cipher = None;
+        if let Some(store) = store {
+            check_keys(place, manifest, store)?;
+            let derived = segments::cipher(store, manifest.newest_key().generation, &manifest.id)?;
+            file.authenticate(&derived)
+                .map_err(|error| place.invalid_manifest(error))?;
+            cipher = Some(derived);
+        }
+        Ok(Self {
+            place,
+            manifest: file.manifest,
+            cipher,
+        })
+    }
+
+    pub(crate) fn reader(&self) -> Reader<'a> {
+        Reader::new(
+            self.place,
+            &self.manifest.id,
+            self.manifest.segments,
+            self.cipher.clone(),
+        )
+    }
+
+    /// Compares what a reader has read to its end with the manifest.
+    pub(crate) fn check_totals(&self, reader: &Reader<'_>) -> Result<(), Report> {
+        let (sequence, tally) = (&reader.stream.sequence, &reader.stream.tally);
+        let checked = if sequence.bytes != self.manifest.bytes || sequence.digest() != self.manifest.digest {
+            Err(Error::Damaged("the segments are not those that it lists"))
+        } else if self.cipher.is_some() {
+            tally.finish(&self.manifest)
+        } else {
+            Ok(())
+        };
+        checked.map_err(|error| self.place.invalid_manifest(error))
+    }
+
+    pub(crate) async fn verify(&self) -> Result<(), Report> {
+        let mut reader = self.reader();
+        while let Some(record) = reader.read().await? {
+            if let Record::Rows { table, rows } = record
+                && !to_batch(table, rows).fits_schema()
+            {
+                let reason = format!("has rows of table {table} that do not fit this version's schema");
+                return Err(incompatible(self.place, &reason));
+            }
+        }
+        self.check_totals(&reader)
+    }
+}
