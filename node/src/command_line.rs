@@ -1,5 +1,6 @@
-//! `tim-node run | drain --wait | admin-token | admin-password | --dump-config | --version`.
+//! `tim-node run | drain --wait | backup | verify-backup | restore | admin-token | admin-password | --dump-config | --version`.
 
+use crate::backup_commands::BackupCommand;
 use crate::process;
 use crate::reload::ConfigSource;
 use clap::{Args, Parser, Subcommand};
@@ -55,6 +56,8 @@ enum Command {
         #[arg(long, default_value_t = 300)]
         timeout: u64,
     },
+    #[command(flatten)]
+    Backups(BackupCommand),
     /// Create an admin API token. Prints the token once, followed by its entry for admin.tokens_file.
     AdminToken {
         /// Token name, recorded in the audit log.
@@ -111,6 +114,13 @@ pub fn main() -> ExitCode {
         _ => {}
     }
     let environment: BTreeMap<String, String> = std::env::vars().collect();
+    if let Some(Command::Backups(command)) = command_line
+        .command
+        .as_ref()
+        .filter(|_| !command_line.dump_config)
+    {
+        return backups(command, &command_line.source, &environment);
+    }
     let mut config = match tim_config::load(&command_line.source.config, &environment) {
         Ok(config) => config,
         Err(error) => return say(error.report(), EXIT_USAGE),
@@ -131,7 +141,7 @@ pub fn main() -> ExitCode {
             Err(error) => say(&reported(error), EXIT_FAILED),
         },
         Some(Command::Drain { wait, timeout }) => drain(&config, wait, Duration::from_secs(timeout)),
-        Some(Command::AdminToken { .. } | Command::AdminPassword { .. }) | None => say(
+        Some(Command::AdminToken { .. } | Command::AdminPassword { .. } | Command::Backups(_)) | None => say(
             &Report::new(&causes::USAGE, "no subcommand given").with_remedy("tim-node run --config FILE"),
             EXIT_USAGE,
         ),
@@ -196,6 +206,24 @@ fn admin_password(name: &str) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(reason) => say(&Report::new(&causes::USAGE, reason.to_string()), EXIT_USAGE),
+    }
+}
+
+#[allow(clippy::print_stdout, reason = "the result of the command")]
+fn backups(command: &BackupCommand, source: &Source, environment: &BTreeMap<String, String>) -> ExitCode {
+    let config =
+        match tim_config::merge(&source.config, environment).and_then(|config| command.configure(config)) {
+            Ok(config) => config,
+            Err(error) => return say(error.report(), EXIT_USAGE),
+        };
+    match command.run(&config) {
+        Ok(manifest) => {
+            if let Some(manifest) = manifest {
+                println!("{}", serde_json::json!(manifest));
+            }
+            ExitCode::SUCCESS
+        }
+        Err(error) => say(&reported(error), EXIT_FAILED),
     }
 }
 

@@ -7,6 +7,8 @@
 #![warn(clippy::disallowed_methods)]
 
 mod admin_port;
+mod backup;
+mod backup_commands;
 mod command_line;
 mod data_centers;
 mod drain;

@@ -1,5 +1,6 @@
 //! What an operator or a supervisor calls on this node. That it is one was checked by its certificate.
 
+mod backups;
 mod repartitions;
 
 use crate::drain::Asked;
@@ -216,6 +217,39 @@ impl NodeControl for Control {
         Ok(Response::new(api::RecoverControlGroupReply {
             cause: report.as_ref().map(cause),
         }))
+    }
+
+    async fn start_backup(
+        &self,
+        request: Request<api::BackupRequest>,
+    ) -> Result<Response<api::BackupReply>, Status> {
+        let name = request.into_inner().name;
+        Ok(Response::new(backups::reply(
+            &name,
+            self.0.backups.start(&name).await,
+        )))
+    }
+
+    async fn backup_status(
+        &self,
+        request: Request<api::BackupRequest>,
+    ) -> Result<Response<api::BackupReply>, Status> {
+        let name = request.into_inner().name;
+        Ok(Response::new(backups::reply(
+            &name,
+            self.0.backups.status(&name).await,
+        )))
+    }
+
+    async fn delete_backup(
+        &self,
+        request: Request<api::BackupRequest>,
+    ) -> Result<Response<api::BackupReply>, Status> {
+        let name = request.into_inner().name;
+        Ok(Response::new(backups::reply(
+            &name,
+            self.0.backups.delete(&name).await,
+        )))
     }
 
     async fn start_repartition(

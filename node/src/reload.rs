@@ -1,4 +1,4 @@
-//! Applies changes to `storage.databases`, `[data_center]` and `[federation]` while the node runs. Opens added databases and
+//! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens added databases and
 //! closes removed ones.
 //!
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
@@ -52,6 +52,7 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
             config = loaded.map_or(config, Box::new);
         }
         node.databases.configure(&config);
+        node.backups.configure(&config.backup);
         if let Some(border) = &node.border {
             border.configure(&config.data_center);
         }

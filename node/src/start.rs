@@ -12,6 +12,7 @@ mod sockets;
 mod tasks;
 
 pub use derived::telemetry_settings;
+pub(crate) use derived::{guessed_map, id_scheme};
 
 use crate::admin_port::{self, Probes};
 use crate::drain::Asked;

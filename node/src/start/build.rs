@@ -128,6 +128,7 @@ pub(super) async fn build(
         config_hash: config_hash(&runtime.config),
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
+        backups: backups(&runtime, &service),
         walks: Arc::default(),
         foreign_key_at_ms: AtomicU64::new(0),
         tls: tls.clone(),
@@ -228,6 +229,16 @@ async fn network(
             key,
         });
     Ok(Some(network))
+}
+
+fn backups(runtime: &Runtime, service: &Service) -> tim_backup::Jobs {
+    let federation_id = service.network.as_ref().map(|network| network.id().to_string());
+    let cluster = crate::backup::cluster(&runtime.config, federation_id);
+    tim_backup::Jobs::new(
+        cluster,
+        runtime.databases.store().clone(),
+        runtime.config.backup.clone(),
+    )
 }
 
 /// Notes what this life of the node is told from earlier ones by; gives the members back.

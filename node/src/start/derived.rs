@@ -23,7 +23,7 @@ pub(super) fn engine_shards(config: &NodeConfig) -> usize {
 }
 
 /// What the configuration says a new cluster begins with; a guess until the fences have been read.
-pub(super) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMap>> {
+pub(crate) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMap>> {
     let mut ranges = Vec::new();
     for start in config.partitioning.ranges(&config.storage.databases) {
         ranges.push(Range {
@@ -38,7 +38,7 @@ pub(super) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMa
 }
 
 /// How accounts get their ids.
-pub(super) fn id_scheme(config: &NodeConfig) -> IdScheme {
+pub(crate) fn id_scheme(config: &NodeConfig) -> IdScheme {
     let accounts = &config.accounts;
     let scheme = match (accounts.seed, accounts.mask_seed.as_str()) {
         (0, "") => IdScheme::default(),

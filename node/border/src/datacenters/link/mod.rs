@@ -18,6 +18,7 @@ mod storage;
 mod tls;
 
 pub use crate::{caller, report, status};
+pub use record::restored_record;
 pub use storage::{check_unconfigured, watch_unconfigured};
 
 use crate::Border;

@@ -6,7 +6,7 @@
 use super::mismatch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use tim_catalogue::Report;
+use tim_catalogue::{Report, storage};
 use tim_config::DataCenter;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DeploymentId, Member, Phase, Topology};
@@ -171,6 +171,30 @@ impl Record {
     }
 }
 
+/// Merges the copies of the record in a backup into the one to restore. The data centre then stays unready until it has
+/// caught up with its peers, as after raising `data_center.resync`.
+///
+/// # Errors
+/// The backup is of another data centre, or of one that had not finished joining.
+pub fn restored_record(copies: &[String], config: &DataCenter) -> Result<Option<Vec<u8>>, Report> {
+    let refused = |observed: String| Report::new(&storage::BACKUP_INCOMPATIBLE, observed);
+    let unreadable =
+        |error: serde_json::Error| refused(format!("the data centre's record is unreadable: {error}"));
+    let records: Result<Vec<Record>, _> = copies.iter().map(|copy| serde_json::from_str(copy)).collect();
+    let Some(mut record) = records.map_err(unreadable)?.into_iter().reduce(Record::merge) else {
+        return Ok(None);
+    };
+    record.check_identity(config).map_err(|report| {
+        refused(report.observed().to_owned())
+            .with_remedy("use the spec.dataCenter of the cluster that was backed up")
+    })?;
+    if record.synced.take().is_none() {
+        let observed = format!("data centre {} has not caught up with its peers yet", record.name);
+        return Err(refused(observed).with_remedy("take the backup once the data centre is active"));
+    }
+    serde_json::to_vec(&record).map(Some).map_err(unreadable)
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -266,6 +290,21 @@ pub(super) mod tests {
             raised.synced = Some(synced);
             assert_eq!(stale.clone().merge(raised.clone()).phase(), phase);
         }
+    }
+
+    #[test]
+    fn restored_data_center_keeps_its_identity_and_must_catch_up() {
+        let own = config(&[("east", 1, false), ("west", 2, false)]);
+        let copies = [serde_json::to_string(&record(&own)).unwrap()];
+        let restored = String::from_utf8(restored_record(&copies, &own).unwrap().unwrap()).unwrap();
+        assert_eq!(
+            serde_json::from_str::<Record>(&restored).unwrap().phase(),
+            Phase::Syncing
+        );
+        assert!(restored_record(&[restored], &own).is_err());
+        assert!(restored_record(&copies, &config(&[("west", 2, false)])).is_err());
+        assert!(restored_record(&copies, &DataCenter::default()).is_err());
+        assert_eq!(restored_record(&[], &own), Ok(None));
     }
 
     #[test]

@@ -1,0 +1,184 @@
+//! `tim-node backup`, `verify-backup` and `restore`. They use the databases directly, and need no running node.
+
+use crate::start::{guessed_map, id_scheme, telemetry_settings};
+use crate::{backup, storage_key};
+use anyhow::Context as _;
+use clap::Subcommand;
+use std::time::Duration;
+use tim_backup::{Cluster, Manifest, Place, Progress, Target};
+use tim_catalogue::{Report, storage};
+use tim_config::{LoadError, NodeConfig};
+use tim_core::id::DatabaseName;
+use tim_node_network::Identity;
+use tim_store::backup::Restore;
+use tim_store::{Limits, Store, StoreConfig};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// A restore that makes no progress for this long is taken over.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long telemetry may take to send what is queued, and databases to close.
+const END_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Back up the cluster, whether or not it is running.
+    Backup {
+        /// A new directory, or `s3://BUCKET/PREFIX` with the endpoint and credentials of backup.s3.
+        #[arg(long, value_name = "PLACE")]
+        to: String,
+    },
+    /// Check a backup without restoring it.
+    VerifyBackup {
+        /// The backup's directory, or `s3://BUCKET/PREFIX`.
+        #[arg(long, value_name = "PLACE")]
+        from: String,
+        /// Only compare checksums, which needs no storage key.
+        #[arg(long)]
+        without_key: bool,
+    },
+    /// Restore a backup into the configured databases, which must be empty. Run it before any node starts.
+    Restore {
+        /// The backup's directory, or `s3://BUCKET/PREFIX`.
+        #[arg(long, value_name = "PLACE")]
+        from: String,
+        /// Succeed without reading the backup if the databases have already been restored from PLACE.
+        #[arg(long)]
+        if_empty: bool,
+    },
+}
+
+impl BackupCommand {
+    /// Points `config.backup` at the command's place, and checks the sections that the command uses.
+    pub(crate) fn configure(&self, mut config: NodeConfig) -> Result<NodeConfig, LoadError> {
+        let (Self::Backup { to: place }
+        | Self::VerifyBackup { from: place, .. }
+        | Self::Restore { from: place, .. }) = self;
+        config.backup = config.backup.at(place)?;
+        if !matches!(self, Self::VerifyBackup { .. }) {
+            config.validate()?;
+        }
+        Ok(config)
+    }
+
+    /// Returns `None` if there was nothing to do.
+    pub(crate) fn run(&self, config: &NodeConfig) -> anyhow::Result<Option<Manifest>> {
+        // Fails only if a provider is installed already.
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+        let runtime = runtime.context("start the runtime")?;
+        let outcome = runtime.block_on(async {
+            let telemetry = tim_telemetry::start(&telemetry_settings(config)).context("set up telemetry")?;
+            let outcome = Box::pin(self.until_signal(config)).await;
+            telemetry.shutdown(END_TIMEOUT).await;
+            outcome
+        });
+        runtime.shutdown_timeout(END_TIMEOUT);
+        outcome
+    }
+
+    /// The first process of a container ignores signals that it does not handle.
+    async fn until_signal(&self, config: &NodeConfig) -> anyhow::Result<Option<Manifest>> {
+        let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
+        let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
+        let name = tokio::select! {
+            outcome = Box::pin(self.execute(config)) => return outcome,
+            _ = terminate.recv() => "SIGTERM",
+            _ = interrupt.recv() => "SIGINT",
+        };
+        Err(Report::new(&storage::BACKUP_INTERRUPTED, format!("interrupted by {name}")).into())
+    }
+
+    async fn execute(&self, config: &NodeConfig) -> anyhow::Result<Option<Manifest>> {
+        let place = Place::open(&config.backup)?;
+        match self {
+            Self::Backup { .. } => {
+                let store = Store::new(store_config(config)?);
+                for (name, dsn) in dsns(config)? {
+                    store
+                        .add(name, &dsn, limits(config))
+                        .map_err(|error| error.report())?;
+                }
+                let (cluster, progress) = (cluster(config)?, Progress::default());
+                Ok(Some(
+                    tim_backup::create(&cluster, &store, &place, &progress).await?,
+                ))
+            }
+            Self::VerifyBackup { without_key, .. } => {
+                let keys = (!without_key).then(|| store_config(config)).transpose()?;
+                let store = keys.map(Store::new);
+                Ok(Some(tim_backup::verify(&place, store.as_ref()).await?))
+            }
+            Self::Restore { if_empty, .. } => restore(config, &place, *if_empty).await,
+        }
+    }
+}
+
+async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::Result<Option<Manifest>> {
+    let (rule, source) = (id_scheme(config).rule(), place.to_string());
+    let databases = Restore::new(
+        store_config(config)?,
+        &rule,
+        dsns(config)?,
+        limits(config),
+        &source,
+    );
+    let target = Target {
+        cluster: cluster(config)?,
+        databases: databases.map_err(|error| error.report())?,
+        map: guessed_map(config)?.as_ref().clone(),
+        lease_timeout: LEASE_TIMEOUT,
+    };
+    let restored = tim_backup::restore(&target, place).await;
+    let _ = tokio::time::timeout(END_TIMEOUT, target.databases.store().close()).await;
+    let restored = restored?;
+    if restored.is_none() {
+        let observed = format!("the databases have already been restored from {place}");
+        anyhow::ensure!(
+            if_empty,
+            Report::new(&storage::RESTORE_TARGET_NOT_EMPTY, observed)
+        );
+        tracing::info!("{observed}");
+    }
+    Ok(restored)
+}
+
+fn store_config(config: &NodeConfig) -> Result<StoreConfig, Report> {
+    Ok(StoreConfig {
+        cluster: config.node.cluster_id.clone(),
+        keys: storage_key::load(&config.trust.storage_key_file, config.trust.retired_storage_keys)?,
+    })
+}
+
+fn cluster(config: &NodeConfig) -> Result<Cluster, Report> {
+    let federation = Some(&config.federation).filter(|federation| federation.is_enabled());
+    let identity = federation.map(|federation| Identity::load(&federation.network, &federation.key_file));
+    let id = identity.transpose()?.map(|identity| identity.id().to_string());
+    Ok(backup::cluster(config, id))
+}
+
+fn limits(config: &NodeConfig) -> Limits {
+    Limits {
+        connections: 2,
+        connect: Duration::from_millis(config.storage.connect_timeout_millis),
+        statement: Duration::from_millis(config.storage.statement_timeout_millis),
+    }
+}
+
+fn dsns(config: &NodeConfig) -> anyhow::Result<Vec<(DatabaseName, String)>> {
+    let mut dsns = Vec::new();
+    for name in &config.storage.databases {
+        let file = config.storage.dsn_directory.join(name);
+        let dsn = std::fs::read_to_string(&file).map_err(|error| {
+            let observed = format!(
+                "database {name}: cannot read the DSN from {}: {error}",
+                file.display()
+            );
+            Report::new(&storage::SECRET_MISSING, observed)
+        })?;
+        dsns.push((
+            DatabaseName::new(name).context("storage.databases")?,
+            dsn.trim().to_owned(),
+        ));
+    }
+    Ok(dsns)
+}

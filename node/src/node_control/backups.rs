@@ -1,0 +1,50 @@
+//! The replies of the backup calls.
+
+use super::cause;
+use std::sync::atomic::Ordering;
+use tim_backup::{Place, Status};
+use tim_catalogue::Report;
+use tim_proto::control::v1 as api;
+
+pub(super) fn reply(name: &str, result: Result<(Place, Status), Report>) -> api::BackupReply {
+    api::BackupReply {
+        cause: result.as_ref().err().map(cause),
+        backup: result.ok().map(|(place, status)| api::Backup {
+            name: name.to_owned(),
+            place: place.to_string(),
+            ..backup(status)
+        }),
+    }
+}
+
+fn backup(status: Status) -> api::Backup {
+    let in_phase = |phase: api::BackupPhase| api::Backup {
+        phase: phase.into(),
+        ..api::Backup::default()
+    };
+    match status {
+        Status::Absent => in_phase(api::BackupPhase::Absent),
+        Status::Deleting => in_phase(api::BackupPhase::Deleting),
+        Status::Failed(report) => api::Backup {
+            cause: Some(cause(&report)),
+            ..in_phase(api::BackupPhase::Failed)
+        },
+        Status::Running(progress) => api::Backup {
+            n_rows: progress.rows.load(Ordering::Relaxed),
+            n_attachments: progress.attachments.load(Ordering::Relaxed),
+            size_bytes: progress.bytes.load(Ordering::Relaxed),
+            ..in_phase(api::BackupPhase::Running)
+        },
+        Status::Complete(manifest) => api::Backup {
+            key_id: manifest.newest_key().to_string(),
+            point_unix_ms: manifest.point_unix_ms,
+            finished_unix_ms: manifest.finished_unix_ms,
+            n_rows: manifest.rows,
+            n_attachments: manifest.attachments,
+            n_attachments_missing: manifest.attachments_missing,
+            size_bytes: manifest.bytes,
+            write_pause_ms: manifest.write_pause_ms,
+            ..in_phase(api::BackupPhase::Complete)
+        },
+    }
+}
