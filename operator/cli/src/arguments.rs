@@ -1,11 +1,13 @@
 //! The command line as clap reads it. Help begins with examples; options that every verb has are in [`Global`].
 
+mod backup;
 mod bench;
 mod chat;
 mod network;
 mod repartition;
 mod verbs;
 
+pub use backup::{BackupAction, BackupArguments, RestoreArguments, S3Options, VerifyArguments};
 pub use bench::{BenchArguments, BenchLoad};
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};

@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod backup_kubernetes;
+pub mod backup;
 pub mod completion;
 pub mod database;
 pub mod down;

@@ -105,6 +105,20 @@ impl Launcher {
     ) -> Result<(), LaunchError> {
         let folder = self.directory.node(node);
         create_folder(&folder.volume())?;
+        let text = self.configuration(cluster, node, ports, seeds)?;
+        write_if_changed(&folder.config(), text.as_bytes(), Readers::Everyone)?;
+        Ok(())
+    }
+
+    /// Renders the node's configuration.
+    pub(crate) fn configuration(
+        &self,
+        cluster: &TimCluster,
+        node: &str,
+        ports: Ports,
+        seeds: Vec<String>,
+    ) -> Result<String, LaunchError> {
+        let folder = self.directory.node(node);
         let surroundings = Surroundings {
             client: port::loopback(ports.client),
             admin: port::loopback(ports.admin),
@@ -131,9 +145,7 @@ impl Launcher {
         };
         let mut cluster = for_this_machine(cluster);
         cluster.spec.data_center.clone_from(&self.placement.data_center);
-        let text = render(&cluster, &surroundings).map_err(LaunchError::Refused)?;
-        write_if_changed(&folder.config(), text.as_bytes(), Readers::Everyone)?;
-        Ok(())
+        render(&cluster, &surroundings).map_err(LaunchError::Refused)
     }
 
     /// Starts the node's process; its configuration has been written.

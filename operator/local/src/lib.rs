@@ -20,6 +20,7 @@ mod inline;
 pub mod launch;
 pub mod load;
 pub mod lock;
+pub mod maintenance;
 pub mod node_record;
 pub mod objects;
 pub mod poller;

@@ -1,5 +1,6 @@
 //! The verbs and what each takes.
 
+use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::network::NetworkArguments;
@@ -110,6 +111,20 @@ Examples
   kubectl tim replace chat-1 -n chat --force   replace a node whose machine is lost
 Messages are in the databases and are not affected. A volume that holds a SQLite database is refused.")]
     Replace(ReplaceArguments),
+    /// Back up a cluster online, or check a backup
+    #[command(before_help = "\
+Examples
+  tim backup chat --to backups/monday  back up the databases and attachments to a new directory
+  tim backup chat --to s3://backups/monday --s3-access-key-id-file id --s3-secret-access-key-file secret
+  tim backup verify backups/monday     check a backup without restoring it
+A backup is encrypted, and does not contain the storage key. Keep a copy of the key.")]
+    Backup(BackupArguments),
+    /// Create a local cluster from a backup
+    #[command(before_help = "\
+Examples
+  tim restore backups/monday chat.yaml --storage-key-file storage.key   then start it with tim up
+The manifest may have other databases, engines and partitions than the cluster that was backed up.")]
+    Restore(RestoreArguments),
     /// Add a new storage key and re-encrypt the databases with it, online
     #[command(before_help = "\
 Examples

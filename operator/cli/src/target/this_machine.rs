@@ -64,6 +64,13 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
                 format!("{edit}, and delete {name} from spec.databases"),
             ))
         }
+        Verb::Backup(backup) if backup.action.is_none() => {
+            Some(("tim backup", format!("create a TimBackup with {kubectl} apply")))
+        }
+        Verb::Restore(_) => Some((
+            "tim restore",
+            format!("set spec.restore in a new TimCluster, then {kubectl} apply -f FILE"),
+        )),
         Verb::Url(url) => {
             let service = names::client_service(&or_placeholder(&url.cluster));
             Some(("tim url", format!("{kubectl} get service {service}")))

@@ -4,9 +4,9 @@
 
 mod block;
 mod detach;
-mod files;
+pub(super) mod files;
 mod narrator;
-mod program;
+pub(super) mod program;
 mod several;
 
 use crate::arguments::{Global, UpArguments};
@@ -183,7 +183,7 @@ fn load(files: &[PathBuf], arguments: &UpArguments) -> Outcome<Vec<(Source, Load
 }
 
 /// Mistakes in files, one per line.
-fn source_failure(error: SourceError) -> Failure {
+pub(super) fn source_failure(error: SourceError) -> Failure {
     match error {
         SourceError::Refused(report) => Failure::from_report(report),
         SourceError::Objects(error) => Failure::unexpected(&error),

@@ -23,7 +23,7 @@ const OWN_CONTENT: &str = include_str!("../../../../../examples/chat.yaml");
 ///
 /// # Errors
 /// A named file does not exist, or the example cannot be written.
-pub(super) fn choose(
+pub(in crate::verbs) fn choose(
     terminal: &Terminal,
     directory: &LocalDirectory,
     named: &[PathBuf],

@@ -13,7 +13,7 @@ const NAME: &str = "tim-node";
 ///
 /// # Errors
 /// It is not there, or does not build.
-pub(super) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf> {
+pub(in crate::verbs) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf> {
     let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
     let folder = own.parent().unwrap_or_else(|| Path::new("."));
     if runs_through_cargo() && !built_already {

@@ -1,0 +1,90 @@
+//! The arguments of `tim backup` and `tim restore`.
+
+use clap::{Args, Subcommand};
+use std::path::PathBuf;
+
+/// `tim backup`.
+#[derive(Debug, Clone, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct BackupArguments {
+    /// Cluster name; required if there is more than one
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: Option<String>,
+    /// A new directory or s3://BUCKET/PREFIX for the backup (local clusters)
+    #[arg(long, value_name = "PLACE")]
+    pub to: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub s3: S3Options,
+    #[command(subcommand)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub action: Option<BackupAction>,
+}
+
+/// Subcommands of `tim backup`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum BackupAction {
+    /// Check a backup without restoring it
+    #[command(before_help = "\
+Examples
+  tim backup verify backups/monday                                  compare all checksums
+  tim backup verify backups/monday --storage-key-file storage.key   also decrypt everything")]
+    Verify(VerifyArguments),
+}
+
+/// `tim backup verify`.
+#[derive(Debug, Clone, Args)]
+pub struct VerifyArguments {
+    /// The backup's directory, or s3://BUCKET/PREFIX
+    #[arg(value_name = "PLACE")]
+    pub place: String,
+    /// Storage key of the cluster that was backed up; without it, only checksums are compared
+    #[arg(long, value_name = "FILE")]
+    pub storage_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub s3: S3Options,
+}
+
+/// `tim restore`.
+#[derive(Debug, Clone, Args)]
+pub struct RestoreArguments {
+    /// The backup's directory, or s3://BUCKET/PREFIX
+    #[arg(value_name = "PLACE")]
+    pub place: String,
+    /// Manifests of the new cluster (default: as for tim up)
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// The cluster to restore; required if the manifests have more than one
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+    /// Storage key of the cluster that was backed up
+    #[arg(long, value_name = "FILE")]
+    pub storage_key_file: PathBuf,
+    /// Its federation key; required with spec.federation
+    #[arg(long, value_name = "FILE")]
+    pub federation_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub s3: S3Options,
+}
+
+#[derive(Debug, Clone, Args)]
+#[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+pub struct S3Options {
+    /// URL of an S3-compatible server (default: AWS)
+    #[arg(long, value_name = "URL")]
+    pub s3_endpoint: Option<String>,
+    /// Region of the bucket (default: us-east-1)
+    #[arg(long, value_name = "NAME")]
+    pub s3_region: Option<String>,
+    /// File with the S3 access key ID
+    #[arg(long, value_name = "FILE")]
+    pub s3_access_key_id_file: Option<String>,
+    /// File with the S3 secret access key
+    #[arg(long, value_name = "FILE")]
+    pub s3_secret_access_key_file: Option<String>,
+    /// PEM file with the certificate authorities to trust for the S3 endpoint
+    #[arg(long, value_name = "FILE")]
+    pub s3_ca_file: Option<String>,
+}

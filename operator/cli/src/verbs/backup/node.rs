@@ -1,0 +1,132 @@
+//! Runs a backup subcommand of `tim-node`, and turns its last line into a result.
+
+use crate::arguments::{Global, S3Options};
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::terminal::Terminal;
+use crate::verbs::up::program;
+use serde_json::Value;
+use std::process::Stdio;
+use tim_catalogue::{Class, command_line, storage};
+use tim_crds::TimCluster;
+use tim_local::directory::LocalDirectory;
+use tim_local::launch::LaunchError;
+use tim_local::maintenance::{self, MaintenanceError};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
+
+pub(super) struct Node {
+    pub(super) command: Command,
+}
+
+impl Node {
+    /// `place` is a flag and its value.
+    pub(super) fn new(
+        terminal: &Terminal,
+        subcommand: &str,
+        (flag, place): (&str, &str),
+        s3: &S3Options,
+    ) -> Outcome<Self> {
+        let mut command = Command::new(program::find(terminal, false)?);
+        command
+            .args([subcommand, &format!("{flag}={place}")])
+            .env("TIM_TELEMETRY__LOG_FILTER", "warn,tim_backup=info")
+            .env("TIM_TELEMETRY__LOG_JSON", "false")
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
+        for (key, value) in [
+            ("ENDPOINT", &s3.s3_endpoint),
+            ("REGION", &s3.s3_region),
+            ("ACCESS_KEY_ID_FILE", &s3.s3_access_key_id_file),
+            ("SECRET_ACCESS_KEY_FILE", &s3.s3_secret_access_key_file),
+            ("CA_FILE", &s3.s3_ca_file),
+        ] {
+            let Some(value) = value else { continue };
+            if !place.starts_with("s3://") {
+                return Err(Failure::usage(format!(
+                    "the --s3 options need an s3:// place, not {place}"
+                )));
+            }
+            command.env(format!("TIM_BACKUP__S3__{key}"), value);
+        }
+        Ok(Self { command })
+    }
+
+    /// Passes the configuration of a local cluster.
+    pub(super) fn configure(&mut self, directory: &LocalDirectory, cluster: &TimCluster) -> Outcome<()> {
+        let files = maintenance::configuration(directory, cluster).map_err(|error| match error {
+            MaintenanceError::Launch(LaunchError::Refused(report)) => Failure::from_report(report),
+            other => Failure::unexpected(&other),
+        })?;
+        for file in files {
+            self.command.arg("--config").arg(file);
+        }
+        Ok(())
+    }
+
+    /// Shows the progress, and returns the backup's manifest.
+    pub(super) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
+        let finished = Box::pin(self.finish(terminal));
+        let Some(limit) = global.timeout else {
+            return finished.await;
+        };
+        tokio::time::timeout(limit, finished).await.unwrap_or_else(|_| {
+            let observed = format!("stopped after {} s, before it was complete", limit.as_secs());
+            let failure = Failure::new(&command_line::WAIT_RAN_OUT, observed);
+            Err(failure
+                .remedy("run the command again with a longer --timeout")
+                .exit(Exit::TimedOut))
+        })
+    }
+
+    async fn finish(mut self, terminal: &Terminal) -> Outcome<Value> {
+        let mut child = self
+            .command
+            .spawn()
+            .map_err(|error| Failure::unexpected(&error))?;
+        let mut failure = None;
+        if let Some(stderr) = child.stderr.take() {
+            let mut lines = BufReader::new(stderr).lines();
+            while let Ok(Some(line)) = lines.next_line().await {
+                match parse_failure(&line) {
+                    Some(reported) => failure = Some(reported),
+                    None => terminal.message(line),
+                }
+            }
+        }
+        let output = child
+            .wait_with_output()
+            .await
+            .map_err(|error| Failure::unexpected(&error))?;
+        let manifest = serde_json::from_slice(&output.stdout)
+            .ok()
+            .filter(|_| output.status.success());
+        let ended = || {
+            Failure::new(
+                &command_line::BACKUP_PROCESS_FAILED,
+                format!("tim-node ended with {}", output.status),
+            )
+        };
+        manifest.ok_or_else(|| failure.unwrap_or_else(ended))
+    }
+}
+
+/// Parses `tim-node: CODE OBSERVED. try: REMEDY`.
+fn parse_failure(line: &str) -> Option<Failure> {
+    let (code, rest) = line.strip_prefix("tim-node: ")?.split_once(' ')?;
+    let cause = tim_catalogue::find(code)?;
+    let failure = match rest.rsplit_once(" try: ") {
+        Some((observed, remedy)) => Failure::new(cause, observed).remedy(remedy),
+        None => Failure::new(cause, rest),
+    };
+    let refusals = [&storage::BACKUP_PLACE_IN_USE, &storage::RESTORE_TARGET_NOT_EMPTY];
+    Some(if refusals.contains(&cause) {
+        failure.exit(Exit::Refused)
+    } else if cause.class() == Class::Configuration {
+        failure.exit(Exit::Usage)
+    } else {
+        failure
+    })
+}

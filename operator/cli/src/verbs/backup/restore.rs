@@ -1,0 +1,163 @@
+//! `tim restore`: creates a local cluster from its manifests and a backup, without starting it.
+
+use super::node::Node;
+use super::show;
+use crate::arguments::{Global, RestoreArguments};
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::invocation::Invocation;
+use crate::target::{parent_directory, shown_path};
+use crate::terminal::Terminal;
+use crate::verbs::up::{files, source_failure};
+use kube::ResourceExt as _;
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use tim_catalogue::{command_line, configuration, storage};
+use tim_crds::TimCluster;
+use tim_local::directory::{ClusterDirectory, LocalDirectory, RESERVED_NAMES};
+use tim_local::documents::{Loaded, Source};
+use tim_local::file::{FileError, Readers, read_optional, write_atomically, write_if_changed};
+use tim_local::lock::{Holder, LockError, SupervisorLock};
+use tim_local::objects::ObjectStore;
+use tim_local::process::ProcessId;
+use tim_local::view;
+
+/// Restores a backup. If that fails for a new cluster, nothing of the cluster stays in `.tim`.
+///
+/// # Errors
+/// The manifests or keys are unusable, the cluster has data, or `tim-node` reports a failure.
+pub async fn run(terminal: &Terminal, global: &Global, arguments: &RestoreArguments) -> Outcome {
+    let directory = LocalDirectory::of(&parent_directory(global));
+    let (source, loaded) = load(terminal, &directory, arguments)?;
+    let name = loaded.cluster.name_any();
+    let (folder, store) = (directory.cluster(&name), ObjectStore::new(directory.objects()));
+    let node = Node::new(terminal, "restore", ("--from", &arguments.place), &arguments.s3)?;
+    let keys = read_keys(arguments, &loaded.cluster, &folder)?;
+    let _lock = lock(&folder, &name)?;
+    let present = store
+        .get::<TimCluster>(&name)
+        .map_err(|error| Failure::unexpected(&error))?;
+    let is_new = present.is_none() && !folder.root().exists();
+    // Applying the manifests would change a cluster that the restore then refuses.
+    let status = present.and_then(|present| present.status);
+    if status.is_some_and(|status| status.current_revision.is_some()) {
+        let observed = format!("{name} has already run in {}", shown_path(directory.root()));
+        let failure = Failure::new(&storage::RESTORE_TARGET_NOT_EMPTY, observed);
+        return Err(failure
+            .remedy("restore into another directory with --dir, or move .tim away first")
+            .exit(Exit::Refused));
+    }
+    let restored: Outcome<Value> = async {
+        let mut node = node;
+        install(&directory, &keys)?;
+        loaded.check_keys(&directory).map_err(source_failure)?;
+        let cluster = loaded.cluster.clone();
+        loaded.apply(&store, &source).map_err(source_failure)?;
+        node.configure(&directory, &cluster)?;
+        node.run(terminal, global).await
+    }
+    .await;
+    if restored.is_err() && is_new {
+        view::discard(&directory, &name).map_err(|error| Failure::unexpected(&error))?;
+    }
+    let manifest = restored?;
+    show(
+        terminal,
+        global,
+        &format!("{name}: restored from {}", arguments.place),
+        &manifest,
+    )?;
+    terminal.message(format!(
+        "Start it with: {}",
+        Invocation::of(global, false).command("up")
+    ));
+    Ok(Exit::Done)
+}
+
+fn load(
+    terminal: &Terminal,
+    directory: &LocalDirectory,
+    arguments: &RestoreArguments,
+) -> Outcome<(Source, Loaded)> {
+    let source = Source {
+        files: files::choose(terminal, directory, &arguments.files, false)?,
+        cluster: arguments.cluster.clone(),
+        replicas: None,
+    };
+    if source.cluster.is_none() && source.load_all().map_err(source_failure)?.len() > 1 {
+        return Err(Failure::usage("the manifests have several clusters").remedy("add --cluster NAME"));
+    }
+    let loaded = source.load().map_err(source_failure)?;
+    let name = loaded.cluster.name_any();
+    if RESERVED_NAMES.contains(&name.as_str()) {
+        let observed = format!("the cluster name \"{name}\" is reserved in .tim; choose another name");
+        return Err(Failure::new(&command_line::NAMES_COLLIDE, observed));
+    }
+    Ok((source, loaded))
+}
+
+/// Returns each key with the file in which the cluster keeps it.
+fn read_keys(
+    arguments: &RestoreArguments,
+    cluster: &TimCluster,
+    folder: &ClusterDirectory,
+) -> Outcome<Vec<(PathBuf, Vec<u8>)>> {
+    let read = |file: &Path| {
+        let unreadable = |error: std::io::Error| {
+            Failure::new(
+                &configuration::UNREADABLE_FILE,
+                format!("{}: {error}", file.display()),
+            )
+        };
+        let text = tim_config::text::read(file).map_err(|error| unreadable(error).exit(Exit::Usage));
+        text.map(String::into_bytes)
+    };
+    let mut keys = vec![(folder.storage_key(), read(&arguments.storage_key_file)?)];
+    match (&arguments.federation_key_file, &cluster.spec.federation) {
+        (Some(file), Some(_)) => keys.push((folder.federation_key(), read(file)?)),
+        (None, None) => {}
+        _ => {
+            return Err(Failure::usage(
+                "--federation-key-file is required with spec.federation, and only then",
+            ));
+        }
+    }
+    Ok(keys)
+}
+
+fn lock(folder: &ClusterDirectory, name: &str) -> Outcome<SupervisorLock> {
+    let process = ProcessId::own().unwrap_or(ProcessId {
+        pid: std::process::id(),
+        start_ticks: 0,
+    });
+    let holder = Holder {
+        process,
+        detached: false,
+    };
+    SupervisorLock::take(&folder.lock(), &holder).map_err(|error| match error {
+        LockError::Held { .. } => Failure::new(
+            &command_line::ALREADY_RUNNING,
+            format!("{name} is running or being restored"),
+        )
+        .remedy("restore into another directory with --dir")
+        .exit(Exit::Refused),
+        LockError::File(error) => Failure::unexpected(&error),
+    })
+}
+
+/// Writes the keys, but replaces none.
+fn install(directory: &LocalDirectory, keys: &[(PathBuf, Vec<u8>)]) -> Outcome<()> {
+    let failed = |error: FileError| Failure::unexpected(&error);
+    write_if_changed(&directory.root().join(".gitignore"), b"*\n", Readers::Everyone).map_err(failed)?;
+    for (file, key) in keys {
+        match read_optional(file).map_err(failed)? {
+            None => write_atomically(file, key, Readers::Owner).map_err(failed)?,
+            Some(present) if present.trim_ascii() == key.trim_ascii() => {}
+            Some(_) => {
+                let observed = format!("{} differs from the key that was given", shown_path(file));
+                return Err(Failure::new(&command_line::KEY_FILE_DIFFERS, observed).exit(Exit::Refused));
+            }
+        }
+    }
+    Ok(())
+}
