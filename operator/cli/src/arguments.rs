@@ -38,7 +38,7 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, split, move, merge, repartition, recover, rotate, secret and logs also work on Kubernetes:
+status, scale, split, move, merge, repartition, recover, backup, rotate, secret and logs also work on Kubernetes:
 kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only there.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 

@@ -1,8 +1,8 @@
 //! The verbs, one module each.
 
 pub mod accounts;
-pub mod backup_kubernetes;
 pub mod backup;
+pub mod backup_kubernetes;
 pub mod completion;
 pub mod database;
 pub mod down;

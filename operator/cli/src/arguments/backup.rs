@@ -69,7 +69,7 @@ pub struct RestoreArguments {
     pub s3: S3Options,
 }
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
 pub struct S3Options {
     /// URL of an S3-compatible server (default: AWS)

@@ -116,6 +116,7 @@ Messages are in the databases and are not affected. A volume that holds a SQLite
 Examples
   tim backup chat --to backups/monday  back up the databases and attachments to a new directory
   tim backup chat --to s3://backups/monday --s3-access-key-id-file id --s3-secret-access-key-file secret
+  kubectl tim backup chat -n chat      back up to the bucket in spec.backup
   tim backup verify backups/monday     check a backup without restoring it
 A backup is encrypted, and does not contain the storage key. Keep a copy of the key.")]
     Backup(BackupArguments),

@@ -64,9 +64,10 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
                 format!("{edit}, and delete {name} from spec.databases"),
             ))
         }
-        Verb::Backup(backup) if backup.action.is_none() => {
-            Some(("tim backup", format!("create a TimBackup with {kubectl} apply")))
-        }
+        Verb::Backup(backup) if backup.to.is_some() => Some((
+            "tim backup --to",
+            "omit --to; the backup goes to the bucket in spec.backup".to_owned(),
+        )),
         Verb::Restore(_) => Some((
             "tim restore",
             format!("set spec.restore in a new TimCluster, then {kubectl} apply -f FILE"),

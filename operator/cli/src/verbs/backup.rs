@@ -1,16 +1,16 @@
-//! `tim backup` and `tim restore` on this machine. A `tim-node` process does the work, with the cluster's configuration.
+//! `tim backup` and `tim restore`. For a local cluster, a `tim-node` process does the work, with the cluster's configuration.
 
 mod node;
 mod restore;
 
 pub use restore::run as restore;
 
-use crate::arguments::{BackupAction, BackupArguments, Global, VerifyArguments};
+use crate::arguments::{BackupAction, BackupArguments, Global, S3Options, VerifyArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
 use crate::quantity::{bytes, count};
-use crate::target::{LocalTarget, Target as _, find_cluster, shown_path};
+use crate::target::{LocalTarget, Target as _, find_cluster, means_kubernetes, shown_path};
 use crate::terminal::Terminal;
 use node::Node;
 use serde_json::Value;
@@ -19,9 +19,26 @@ use serde_json::Value;
 ///
 /// # Errors
 /// The cluster does not exist, or `tim-node` reports a failure.
-pub async fn run(terminal: &Terminal, global: &Global, arguments: &BackupArguments) -> Outcome {
+pub async fn run(
+    terminal: &Terminal,
+    global: &Global,
+    kubectl_plugin: bool,
+    arguments: &BackupArguments,
+) -> Outcome {
     if let Some(BackupAction::Verify(arguments)) = &arguments.action {
         return verify(terminal, global, arguments).await;
+    }
+    if means_kubernetes(global, kubectl_plugin) {
+        if arguments.s3 != S3Options::default() || global.output.is_document() {
+            let failure = Failure::usage("the --s3 options and --output apply only to local clusters");
+            return Err(failure.remedy("set spec.backup.s3, and read the result with kubectl get timbackups"));
+        }
+        return Box::pin(super::backup_kubernetes::run(
+            terminal,
+            global,
+            arguments.cluster.as_deref(),
+        ))
+        .await;
     }
     let Some(place) = &arguments.to else {
         return Err(Failure::usage("the backup needs a place")
