@@ -24,6 +24,8 @@ mod annotations;
 mod append;
 #[path = "suite/attachments.rs"]
 mod attachments;
+#[path = "suite/backup.rs"]
+mod backup;
 #[path = "suite/binding.rs"]
 mod binding;
 #[path = "suite/cached.rs"]

@@ -99,6 +99,7 @@ mod hostility {
 mod operation {
     //! What a cluster stands on, and how it is watched.
 
+    mod backups;
     mod certificates;
     mod database_removal;
     mod database_servers;

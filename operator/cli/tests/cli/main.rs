@@ -2,6 +2,7 @@
 
 mod accounts;
 mod another_server;
+mod backup;
 mod cluster;
 mod common;
 mod data_centers;

@@ -1,0 +1,513 @@
+//! Backups of SQLite clusters with attachments, in directories and in a bucket.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use futures::TryStreamExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+use tim_backup::{Cluster, Jobs, Manifest, Place, Progress, Status, Target, create, restore, verify};
+use tim_blobs::Blobs;
+use tim_catalogue::Report;
+use tim_config::{Attachments, Backup, S3};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
+use tim_core::map::{HomePlacement, PartitionMap};
+use tim_store::attachment::{Attachment, AttachmentState, Quota, object_name};
+use tim_store::backup::Restore;
+use tim_store::{Account, Announce, Database, Limits, StorageKeys, Store, StoreConfig};
+use tim_test_support::STALL_LIMIT;
+use tim_test_support::database::Seaweed;
+
+const KEY: [u8; 32] = *b"the storage key of the test 0123";
+const EPOCH: Epoch = Epoch(1);
+/// Spans three segments, and two parts of an upload.
+const LARGE: usize = 9 << 20;
+
+/// The files of one cluster.
+struct Site {
+    directory: TempDir,
+    cluster: Cluster,
+    keys: Vec<[u8; 32]>,
+    rule: &'static [u8],
+    map: PartitionMap,
+}
+
+fn alice() -> AccountId {
+    AccountId::new("alice").unwrap()
+}
+
+fn content(size: usize) -> Vec<u8> {
+    let mut content = b"plain text ".repeat(size / 11 + 1);
+    content.truncate(size);
+    content
+}
+
+impl Site {
+    fn new(id: &str, databases: usize) -> Self {
+        let directory = TempDir::new().unwrap();
+        let name = |index| {
+            (
+                DatabaseName::new(format!("d{index}")).unwrap(),
+                HomePlacement::PerDatabase,
+            )
+        };
+        Self {
+            cluster: Cluster {
+                id: id.to_owned(),
+                attachments: Attachments {
+                    directory: directory.path().join("files"),
+                    ..Attachments::default()
+                },
+                federation_id: Some("original".to_owned()),
+                data_center: Arc::new(|_: &[String]| Ok(None)),
+            },
+            directory,
+            keys: vec![KEY],
+            rule: b"rule",
+            map: PartitionMap::even(&(0..databases).map(name).collect::<Vec<_>>()).unwrap(),
+        }
+    }
+
+    fn config(&self) -> StoreConfig {
+        let keys: Vec<_> = self.keys.iter().map(|key| (*key).into()).collect();
+        StoreConfig {
+            cluster: self.cluster.id.clone(),
+            keys: StorageKeys::new(&keys).unwrap(),
+        }
+    }
+
+    fn dsns(&self) -> Vec<(DatabaseName, String)> {
+        let dsn = |name: &DatabaseName| format!("sqlite:{}/{name}.db", self.directory.path().display());
+        self.map
+            .databases()
+            .into_iter()
+            .map(|name| (name.clone(), dsn(name)))
+            .collect()
+    }
+
+    /// Opens the databases as a node does, founding the cluster if they are new.
+    async fn open(&self) -> Store {
+        let store = Store::with_accounts(self.config(), Announce::default(), self.rule);
+        store.configure(self.dsns()).unwrap();
+        for name in store.databases() {
+            let database = store.database(&name).unwrap();
+            database.prepare().await.unwrap();
+            database.create_fences(&self.map).await.unwrap();
+        }
+        store
+    }
+
+    fn database(&self, store: &Store) -> Database {
+        store
+            .database(&self.map.range_of_id(alice().as_bytes()).database)
+            .unwrap()
+    }
+
+    /// Creates alice, with one attachment of each size.
+    async fn fill(&self, sizes: &[usize]) -> Store {
+        let store = self.open().await;
+        let account = Account {
+            id: alice(),
+            password_hash: "hash".to_owned(),
+            created_ns: 1,
+            profile: content(20),
+            revoked_ms: 0,
+            name: None,
+        };
+        self.database(&store)
+            .create_account(EPOCH, &account)
+            .await
+            .unwrap();
+        let blobs = Blobs::open(&self.cluster.attachments).unwrap();
+        for (index, size) in (0..).zip(sizes) {
+            let id = MessageKey([index; 16]);
+            let mut file = blobs.create(&object_name(id), *size as u64).await.unwrap();
+            file.write(&content(*size)).await.unwrap();
+            let (key, carriers) = (file.finish().await.unwrap(), Vec::new());
+            let attachment = Attachment {
+                owner: alice(),
+                id,
+                conversation: ConversationId([1; 16]),
+                name: "name".to_owned(),
+                media_type: String::new(),
+                size: *size as u64,
+                expires_ms: 0,
+                state: AttachmentState::Stored { key, carriers },
+                version: 0,
+            };
+            let (bytes, files, pending) = (u64::MAX, 10, 10);
+            let (database, quota) = (
+                self.database(&store),
+                Quota {
+                    bytes,
+                    files,
+                    pending,
+                },
+            );
+            database
+                .reserve_attachment(EPOCH, &attachment, quota)
+                .await
+                .unwrap()
+                .unwrap();
+        }
+        store
+    }
+
+    /// Checks the data of [`Self::fill`]. `None` stands for an attachment that must be absent.
+    async fn check(&self, sizes: &[Option<usize>]) {
+        let database = self.database(&self.open().await);
+        assert_eq!(
+            database
+                .find_account(EPOCH, &alice())
+                .await
+                .unwrap()
+                .unwrap()
+                .profile,
+            content(20)
+        );
+        let blobs = Blobs::open(&self.cluster.attachments).unwrap();
+        for (index, size) in (0..).zip(sizes) {
+            let id = MessageKey([index; 16]);
+            let found = database.find_attachment(EPOCH, &alice(), id).await.unwrap();
+            match (found.map(|found| found.state), *size) {
+                (None, None) => {}
+                (Some(AttachmentState::Stored { key, .. }), Some(size)) => {
+                    let file = blobs
+                        .read(&object_name(id), &key, size as u64, 0..u64::MAX)
+                        .await
+                        .unwrap();
+                    assert!(file.try_collect::<Vec<_>>().await.unwrap().concat() == content(size));
+                }
+                _ => panic!("attachment {index} should have the size {size:?}"),
+            }
+        }
+    }
+
+    async fn back_up(&self, store: &Store, place: &Place) -> Result<Manifest, Report> {
+        create(&self.cluster, store, place, &Progress::default()).await
+    }
+
+    fn target(&self, place: &Place, lease_timeout: Duration) -> Target {
+        let databases = Restore::new(
+            self.config(),
+            self.rule,
+            self.dsns(),
+            Limits::default(),
+            &place.to_string(),
+        );
+        Target {
+            cluster: self.cluster.clone(),
+            databases: databases.unwrap(),
+            map: self.map.clone(),
+            lease_timeout,
+        }
+    }
+
+    async fn restore(&self, place: &Place) -> Result<Option<Manifest>, Report> {
+        restore(&self.target(place, STALL_LIMIT), place).await
+    }
+
+    /// Expects a refusal that leaves the site unused.
+    async fn refusal(mut self, place: &Place) -> &'static str {
+        let code = self.restore(place).await.unwrap_err().cause().code;
+        assert!(!self.directory.path().join("files").exists(), "{code}");
+        self.cluster.id = "any other".to_owned();
+        assert!(
+            !self.database(&self.open().await).holds_data().await.unwrap(),
+            "{code}"
+        );
+        code
+    }
+}
+
+fn place(directory: &Path) -> Place {
+    Place::open(&Backup::default().at(directory.to_str().unwrap()).unwrap()).unwrap()
+}
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).into_iter().flatten() {
+        match entry.unwrap().path() {
+            path if path.is_dir() => found.extend(files(&path)),
+            path => found.push(path),
+        }
+    }
+    found.sort();
+    found
+}
+
+fn code<T>(result: Result<T, Report>) -> &'static str {
+    result.err().map_or("no error", |report| report.cause().code)
+}
+
+async fn until(jobs: &Jobs, name: &str, wanted: impl Fn(&Status) -> bool) -> Status {
+    let poll = async {
+        loop {
+            match jobs.status(name).await.unwrap().1 {
+                status if wanted(&status) => return status,
+                _ => tokio::time::sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    tokio::time::timeout(STALL_LIMIT, poll).await.unwrap()
+}
+
+async fn ended(jobs: &Jobs, name: &str) -> Status {
+    until(jobs, name, |status| {
+        !matches!(status, Status::Running(_) | Status::Deleting)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rows_and_attachments_are_restored_into_another_layout() {
+    let (source, target) = (Site::new("old", 2), Site::new("new", 3));
+    let store = source.fill(&[100, 0, 50, LARGE]).await;
+    let deleted = object_name(MessageKey([2; 16]));
+    std::fs::remove_file(source.cluster.attachments.directory.join(deleted)).unwrap();
+    let place = place(&source.directory.path().join("files/../new dir#1/backup"));
+    let manifest = source.back_up(&store, &place).await.unwrap();
+    assert_eq!(
+        (manifest.rows, manifest.attachments, manifest.attachments_missing),
+        (4, 3, 1)
+    );
+    let written = files(&source.directory.path().join("new dir#1/backup"));
+    assert_eq!((manifest.segments, written.len()), (3, 4));
+    assert_eq!(verify(&place, None).await.unwrap(), manifest);
+    assert_eq!(target.restore(&place).await.unwrap(), Some(manifest));
+    target.check(&[Some(100), Some(0), None, Some(LARGE)]).await;
+    assert_eq!(target.restore(&place).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn bucket_holds_backups_and_attachments() {
+    let (server, mut source, mut target) = (
+        Seaweed::start().unwrap(),
+        Site::new("old", 1),
+        Site::new("new", 2),
+    );
+    let file = |name: &str, text: &str| {
+        let path = source.directory.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path
+    };
+    let s3 = S3 {
+        bucket: Seaweed::BUCKET.to_owned(),
+        endpoint: server.endpoint(),
+        access_key_id_file: file("id", Seaweed::KEY_ID),
+        secret_access_key_file: file("secret", Seaweed::SECRET_KEY),
+        ..S3::default()
+    };
+    let under = |prefix: &str| S3 {
+        prefix: prefix.to_owned(),
+        ..s3.clone()
+    };
+    source.cluster.attachments.s3 = under("old/files");
+    target.cluster.attachments.s3 = under("new");
+    let config = Backup {
+        s3: under("backups/"),
+        ..Backup::default()
+    };
+    let jobs = Jobs::new(source.cluster.clone(), source.fill(&[100, LARGE]).await, config);
+    let (place, _) = jobs.start("monday").await.unwrap();
+    assert_eq!(place.to_string(), "s3://files/backups/monday");
+    let status = ended(&jobs, "monday").await;
+    assert!(matches!(status, Status::Complete(_)), "{status:?}");
+    assert_eq!(server.contents().unwrap(), (2 + 4, 0));
+    target.restore(&place).await.unwrap().unwrap();
+    target.check(&[Some(100), Some(LARGE)]).await;
+    jobs.delete("monday").await.unwrap();
+    ended(&jobs, "monday").await;
+    assert!(matches!(jobs.delete("monday").await.unwrap().1, Status::Absent));
+    assert_eq!(server.contents().unwrap(), (2 + 2, 0));
+}
+
+#[tokio::test]
+async fn damage_to_any_file_is_found_before_anything_is_written() {
+    let source = Site::new("old", 1);
+    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
+    let (place, other) = (place(&directory), source.directory.path().join("other"));
+    source.back_up(&store, &place).await.unwrap();
+    source.back_up(&store, &self::place(&other)).await.unwrap();
+    let foreign = std::fs::read(&files(&other)[1]).unwrap();
+    for (file, if_missing) in files(&directory).iter().zip(["TIM-S159", "TIM-S154"]) {
+        let bytes = std::fs::read(file).unwrap();
+        for secret in [&KEY[..], b"plain text", b"alice"] {
+            assert!(!bytes.windows(secret.len()).any(|window| window == secret));
+        }
+        let mut flipped = bytes.clone();
+        flipped[bytes.len() / 2] ^= 1;
+        for damaged in [&flipped[..], &bytes[..bytes.len() - 2], &[], &foreign[..]] {
+            std::fs::write(file, damaged).unwrap();
+            assert_eq!(code(verify(&place, None).await), "TIM-S154");
+            assert_eq!(Site::new("new", 1).refusal(&place).await, "TIM-S154");
+        }
+        std::fs::remove_file(file).unwrap();
+        assert_eq!(Site::new("new", 1).refusal(&place).await, if_missing);
+        std::fs::write(file, bytes).unwrap();
+    }
+    verify(&place, Some(&store)).await.unwrap();
+}
+
+#[tokio::test]
+async fn wrong_key_or_settings_and_a_used_target_are_refused() {
+    let mut source = Site::new("old", 1);
+    source.keys.push([2; 32]);
+    let store = source.fill(&[100]).await;
+    for _ in 0..2 {
+        source.database(&store).rotate(2).await.unwrap();
+    }
+    let place = place(&source.directory.path().join("backup"));
+    assert_eq!(
+        source
+            .back_up(&store, &place)
+            .await
+            .unwrap()
+            .newest_key()
+            .generation,
+        2
+    );
+    let mistakes: [(fn(&mut Site), &str); 6] = [
+        (|site| site.keys[0] = [9; 32], "TIM-S155"),
+        (|site| site.keys[1] = [9; 32], "TIM-S155"),
+        (|site| site.keys.truncate(1), "TIM-S155"),
+        (|site| site.rule = b"other", "TIM-S156"),
+        (
+            |site| site.cluster.attachments = Attachments::default(),
+            "TIM-S156",
+        ),
+        (
+            |site| site.cluster.federation_id = Some("other".to_owned()),
+            "TIM-S156",
+        ),
+    ];
+    for (index, (mistake, expected)) in mistakes.into_iter().enumerate() {
+        let mut target = Site::new("new", 1);
+        target.keys.clone_from(&source.keys);
+        mistake(&mut target);
+        assert_eq!(target.refusal(&place).await, expected, "mistake {index}");
+    }
+    assert_eq!(code(source.restore(&place).await), "TIM-S157");
+    source.check(&[Some(100)]).await;
+}
+
+#[tokio::test]
+async fn backup_overwrites_nothing_and_replaces_only_incomplete_attempts() {
+    let source = Site::new("old", 1);
+    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
+    assert_eq!(
+        code(source.back_up(&store, &place(source.directory.path())).await),
+        "TIM-S151"
+    );
+    let place = place(&directory);
+    let (one, other) = tokio::join!(source.back_up(&store, &place), source.back_up(&store, &place));
+    assert!(one.is_ok() != other.is_ok(), "{one:?} {other:?}");
+    let complete = files(&directory);
+    assert_eq!(code(source.back_up(&store, &place).await), "TIM-S151");
+    assert_eq!((files(&directory), complete.len()), (complete.clone(), 2));
+    assert_eq!(verify(&place, Some(&store)).await, one.or(other));
+    // An attempt that was killed before its last write.
+    std::fs::remove_file(&complete[0]).unwrap();
+    assert_eq!(code(verify(&place, None).await), "TIM-S159");
+    source.back_up(&store, &place).await.unwrap();
+    assert!(!complete[1].exists());
+    verify(&place, Some(&store)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_several_concurrent_restores_does_the_work() {
+    let (source, target) = (Site::new("old", 1), Site::new("new", 2));
+    let place = place(&source.directory.path().join("backup"));
+    source.back_up(&source.fill(&[100]).await, &place).await.unwrap();
+    let results = futures::future::try_join_all((0..3).map(|_| target.restore(&place))).await;
+    assert_eq!(results.unwrap().into_iter().flatten().count(), 1);
+    target.check(&[Some(100)]).await;
+}
+
+#[tokio::test]
+async fn failed_restore_and_a_killed_one_can_be_repeated() {
+    let (source, target) = (Site::new("old", 1), Site::new("new", 2));
+    let (store, place) = (
+        source.fill(&[100]).await,
+        place(&source.directory.path().join("backup")),
+    );
+    source.back_up(&store, &place).await.unwrap();
+    let obstacle = target.cluster.attachments.directory.join("00");
+    std::fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
+    std::fs::write(&obstacle, "not a directory").unwrap();
+    assert_eq!(code(target.restore(&place).await), "TIM-S122");
+    std::fs::remove_file(obstacle).unwrap();
+
+    let killed = target.target(&place, Duration::from_millis(100));
+    let lease = killed.databases.inspect().await.unwrap().unwrap();
+    assert!(!lease.is_held());
+    let (_, settings) = store.snapshot().await.unwrap();
+    killed
+        .databases
+        .claim(lease, &killed.map, &settings)
+        .await
+        .unwrap()
+        .unwrap();
+    restore(&killed, &place).await.unwrap().unwrap();
+    target.check(&[Some(100)]).await;
+}
+
+#[tokio::test]
+async fn jobs_are_idempotent_and_leave_other_clusters_backups_alone() {
+    let source = Site::new("old", 1);
+    let (store, directory) = (source.fill(&[]).await, source.directory.path().join("backups"));
+    let jobs = Jobs::new(source.cluster.clone(), store.clone(), Backup::default());
+    assert_eq!(code(jobs.start("a").await), "TIM-S150");
+    let config = Backup::default().at(directory.to_str().unwrap()).unwrap();
+    jobs.configure(&config);
+    assert_eq!(code(jobs.delete("../files").await), "TIM-S150");
+    assert!(matches!(jobs.status("a").await.unwrap().1, Status::Absent));
+
+    std::fs::create_dir_all(directory.join("a")).unwrap();
+    std::fs::write(directory.join("a/notes"), "").unwrap();
+    jobs.start("a").await.unwrap();
+    assert!(matches!(ended(&jobs, "a").await, Status::Failed(report) if report.cause().code == "TIM-S151"));
+    std::fs::remove_file(directory.join("a/notes")).unwrap();
+    assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
+    assert!(matches!(ended(&jobs, "a").await, Status::Complete(_)));
+    let complete = files(&directory);
+    assert!(matches!(jobs.start("a").await.unwrap().1, Status::Complete(_)));
+
+    let foreign = Jobs::new(Site::new("other", 1).cluster, store, config);
+    assert!(matches!(foreign.start("a").await.unwrap().1, Status::Failed(_)));
+    assert_eq!(code(foreign.delete("a").await), "TIM-S151");
+    assert_eq!(files(&directory), complete);
+    assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Deleting));
+    assert!(matches!(ended(&jobs, "a").await, Status::Absent));
+    assert!(!directory.join("a").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
+    let site = Site::new("old", 1);
+    // Without databases, the backup keeps trying to take its snapshot.
+    let config = Backup::default()
+        .at(site.directory.path().to_str().unwrap())
+        .unwrap();
+    let jobs = Jobs::new(site.cluster.clone(), Store::new(site.config()), config);
+    for _ in 0..2 {
+        assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
+    }
+    assert_eq!(code(jobs.start("b").await), "TIM-S153");
+    assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Absent));
+    assert!(matches!(jobs.start("b").await.unwrap().1, Status::Running(_)));
+}
+
+/// Every later version must restore this backup. `TIM_WRITE_BACKUP_FIXTURE=1` creates it if it is missing.
+#[tokio::test]
+async fn backup_of_format_1_is_restored() {
+    let place = place(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1"));
+    if std::env::var_os("TIM_WRITE_BACKUP_FIXTURE").is_some() {
+        let source = Site::new("old", 2);
+        source.back_up(&source.fill(&[100]).await, &place).await.unwrap();
+    }
+    let target = Site::new("new", 1);
+    assert_eq!(target.restore(&place).await.unwrap().unwrap().format, 1);
+    target.check(&[Some(100)]).await;
+}

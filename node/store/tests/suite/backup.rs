@@ -1,0 +1,432 @@
+//! Snapshots of several databases, and restores into other layouts and engines.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::StoredLevel;
+use tim_core::id::{DatabaseName, Epoch};
+use tim_core::map::{HomePlacement, PartitionMap};
+use tim_core::repartition::{Done, Step};
+use tim_store::backup::{Batch, Cell, Checksums, Restore, Settings, Writer};
+use tim_store::rotation::{KeyState, RotationStep};
+use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
+use tokio::time::{sleep, timeout};
+
+use crate::repartition::{HALF, Split, check_filled, fill, pairs};
+use crate::support::{
+    CLUSTER, EPOCH, Engine, Fresh, KEY, Raw, database_name, on_every_engine, whole, within_limit,
+};
+
+/// Long enough for a snapshot that does not wait.
+const BLOCKED: Duration = Duration::from_millis(300);
+const RESTORED: &str = "cluster-2";
+
+/// Empty databases named d0, d1 and so on.
+struct Databases(Vec<Fresh>);
+
+impl Databases {
+    async fn new(engine: Engine, count: usize) -> Self {
+        let mut all = Vec::new();
+        for _ in 0..count {
+            all.push(Fresh::new(engine).await);
+        }
+        Self(all)
+    }
+
+    fn dsns(&self) -> Vec<(DatabaseName, String)> {
+        let named =
+            |(index, fresh): (usize, &Fresh)| (database_name(&format!("d{index}")), fresh.dsn.clone());
+        self.0.iter().enumerate().map(named).collect()
+    }
+
+    fn even(&self) -> PartitionMap {
+        let homes: Vec<_> = (self.dsns().into_iter())
+            .map(|(name, _)| (name, HomePlacement::PerConversation))
+            .collect();
+        PartitionMap::even(&homes).unwrap()
+    }
+
+    /// A node's store, after it has opened all databases.
+    async fn open(&self, cluster: &str) -> Result<Store, StoreError> {
+        let store = Store::new(config(cluster));
+        store.configure(self.dsns()).unwrap();
+        for name in store.databases() {
+            store.database(&name)?.prepare().await?;
+        }
+        Ok(store)
+    }
+
+    async fn found(&self) -> Store {
+        let store = self.open(CLUSTER).await.unwrap();
+        for name in store.databases() {
+            store
+                .database(&name)
+                .unwrap()
+                .create_fences(&self.even())
+                .await
+                .unwrap();
+        }
+        store
+    }
+
+    fn restore(&self, source: &str) -> Restore {
+        Restore::new(config(RESTORED), b"rule", self.dsns(), Limits::default(), source).unwrap()
+    }
+
+    async fn restore_all(&self, map: &PartitionMap, (batches, settings): &(Vec<Batch>, Settings)) -> Store {
+        let restore = self.restore("place");
+        let writer = claim(&restore, map, settings).await;
+        writer.finish(&write(&writer, batches).await).await.unwrap();
+        self.open(RESTORED).await.unwrap()
+    }
+}
+
+fn config(cluster: &str) -> StoreConfig {
+    StoreConfig {
+        cluster: cluster.to_owned(),
+        keys: StorageKeys::new(&[KEY.into(), [2; 32].into()]).unwrap(),
+    }
+}
+
+async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
+    let (mut snapshot, settings) = store.snapshot().await.unwrap();
+    let mut batches = Vec::new();
+    while let Some(batch) = snapshot.read().await.unwrap() {
+        batches.push(batch);
+    }
+    snapshot.close().await;
+    (batches, settings)
+}
+
+fn rows(batches: &[Batch]) -> Vec<(i16, &Vec<Cell>)> {
+    let mut rows = Vec::new();
+    for batch in batches {
+        rows.extend(batch.rows.iter().map(|row| (batch.table, row)));
+    }
+    rows
+}
+
+async fn claim<'a>(restore: &'a Restore, map: &'a PartitionMap, settings: &'a Settings) -> Writer<'a> {
+    let lease = restore.inspect().await.unwrap().unwrap();
+    restore.claim(lease, map, settings).await.unwrap().unwrap()
+}
+
+async fn write(writer: &Writer<'_>, batches: &[Batch]) -> Checksums {
+    writer.clear().await.unwrap();
+    let mut written = Checksums::default();
+    for batch in batches {
+        writer.write(batch.clone(), &mut written).await.unwrap();
+    }
+    written
+}
+
+/// Stores a login token of that name in its database.
+async fn put(store: &Store, map: &PartitionMap, token: &str) {
+    let database = store
+        .database(&map.range_of_id(token.as_bytes()).database)
+        .unwrap();
+    database
+        .put_token(EPOCH, token.as_bytes(), b"owner", i64::MAX)
+        .await
+        .unwrap();
+}
+
+async fn tokens(count: usize) -> (Vec<Batch>, Settings) {
+    let source = Databases::new(Engine::Sqlite, 1).await;
+    let store = source.found().await;
+    for number in 0..count {
+        put(&store, &source.even(), &format!("token-{number}")).await;
+    }
+    dump(&store).await
+}
+
+/// Backs up in each stage of a split, when both databases hold rows of the moving range.
+async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
+    let split = Split::new(source, source).await;
+    let (store, pairs) = (split.node().await, pairs(8));
+    fill(&store, &pairs).await;
+    let before = dump(&store).await;
+    split.copied(&store).await;
+    assert_eq!(rows(&dump(&store).await.0), rows(&before.0));
+    split.step(&store, Step::Close { attempt: 1 }).await;
+    split.drain_all(&store).await;
+    assert_eq!(
+        split.step(&store, Step::Move { attempt: 1 }).await,
+        Done::Moved(true)
+    );
+    // No database serves the range until the target is opened.
+    let mut during = Box::pin(dump(&store));
+    assert!(timeout(BLOCKED, during.as_mut()).await.is_err());
+    let (during, _) = tokio::join!(during, split.step(&store, Step::OpenTarget));
+    assert_eq!(rows(&during.0), rows(&before.0));
+
+    let map = whole("d0").split(
+        HALF,
+        database_name("d1"),
+        HomePlacement::PerConversation,
+        Epoch(2),
+    );
+    let databases = Databases::new(target, 2).await;
+    let restored = databases.restore_all(&map.unwrap(), &before).await;
+    assert_eq!(rows(&dump(&restored).await.0), rows(&before.0));
+    check_filled(&restored, &pairs).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sqlite_is_restored_to_postgres() {
+    within_limit(cluster_in_a_repartition_is_restored(
+        Engine::Sqlite,
+        Engine::Postgres,
+    ))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_postgres_is_restored_to_mariadb() {
+    within_limit(cluster_in_a_repartition_is_restored(
+        Engine::Postgres,
+        Engine::MariaDb,
+    ))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_mariadb_is_restored_to_sqlite() {
+    within_limit(cluster_in_a_repartition_is_restored(
+        Engine::MariaDb,
+        Engine::Sqlite,
+    ))
+    .await;
+}
+
+on_every_engine!(
+    snapshot_waits_for_writes_in_progress_and_ignores_later_ones,
+    unfinished_restore_is_never_served_and_can_be_taken_over,
+    full_snapshot_holds_a_prefix_of_ordered_writes,
+    full_snapshot_outlasts_the_idle_timeout_of_the_pool,
+);
+
+async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: Engine) {
+    let databases = Databases::new(engine, 2).await;
+    let store = databases.found().await;
+    let mut writer = Raw::open(&databases.0[0]).await;
+    let (take_fence, key) = match engine {
+        Engine::Sqlite => ("BEGIN IMMEDIATE", "zeroblob(16)"),
+        Engine::Postgres => (
+            "BEGIN; SELECT pg_advisory_xact_lock_shared(1414090054, 0)",
+            "'0123456789abcdef'",
+        ),
+        Engine::MariaDb => (
+            "BEGIN; SELECT 1 FROM tim_fence WHERE from_slot = 0 LOCK IN SHARE MODE",
+            "'0123456789abcdef'",
+        ),
+    };
+    writer.run(take_fence).await;
+    writer
+        .run(&format!("INSERT INTO tim_trimmed VALUES (5, {key}, 1, 1)"))
+        .await;
+    let mut taking = Box::pin(store.snapshot());
+    assert!(timeout(BLOCKED, taking.as_mut()).await.is_err());
+    let (taken, ()) = tokio::join!(taking, writer.run("COMMIT"));
+    let (mut snapshot, _) = taken.unwrap();
+    for number in 0..8 {
+        put(&store, &databases.even(), &format!("later-{number}")).await;
+    }
+    let batch = snapshot.read().await.unwrap().unwrap();
+    assert_eq!((batch.rows.len(), &batch.rows[0][0]), (1, &Cell::Number(5)));
+    assert_eq!(snapshot.read().await.unwrap(), None);
+}
+
+async fn full_snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
+    let databases = Databases::new(engine, 3).await;
+    let (store, map) = (databases.found().await, databases.even());
+    let done = AtomicBool::new(false);
+    let writing = async {
+        for number in (0..).take_while(|_| !done.load(Ordering::Relaxed)) {
+            let token = format!("token-{number}");
+            let database = store
+                .database(&map.range_of_id(token.as_bytes()).database)
+                .unwrap();
+            database
+                .put_token(EPOCH, token.as_bytes(), b"owner", number)
+                .await
+                .unwrap();
+        }
+    };
+    let checking = async {
+        for _ in 0..20 {
+            let (batches, _) = dump(&store).await;
+            let mut numbers: Vec<&Cell> = rows(&batches).into_iter().map(|(_, row)| &row[2]).collect();
+            numbers.sort();
+            assert!(
+                (0..)
+                    .zip(numbers)
+                    .all(|(expected, found)| *found == Cell::Number(expected))
+            );
+        }
+        done.store(true, Ordering::Relaxed);
+    };
+    tokio::join!(writing, checking);
+}
+
+async fn full_snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
+    let databases = Databases::new(engine, 1).await;
+    let store = databases.found().await;
+    put(&store, &databases.even(), "token").await;
+    let (mut snapshot, _) = store.snapshot().await.unwrap();
+    assert_eq!(snapshot.write_pause, Duration::ZERO);
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(snapshot.read().await.unwrap().unwrap().rows.len(), 1);
+}
+
+async fn unfinished_restore_is_never_served_and_can_be_taken_over(engine: Engine) {
+    let ((stale, settings), (wanted, _)) = (tokens(8).await, tokens(3).await);
+    let databases = Databases::new(engine, 2).await;
+    let (map, [first, second]) = (
+        databases.even(),
+        ["old", "place"].map(|place| databases.restore(place)),
+    );
+    let unclaimed = second.inspect().await.unwrap().unwrap();
+    let stalled = claim(&first, &map, &settings).await;
+    let written = write(&stalled, &stale).await;
+    let refused = databases.open(RESTORED).await.unwrap_err();
+    assert!(
+        matches!(refused, StoreError::RestoreUnfinished { .. }),
+        "{refused}"
+    );
+    assert!(!unclaimed.is_held() && second.inspect().await.unwrap().unwrap().is_held());
+    assert!(second.claim(unclaimed, &map, &settings).await.unwrap().is_none());
+
+    let successor = claim(&second, &map, &settings).await;
+    assert_eq!(
+        stalled.finish(&written).await.unwrap_err().cause().code,
+        "TIM-S161"
+    );
+    successor.finish(&write(&successor, &wanted).await).await.unwrap();
+    assert!(stalled.clear().await.is_err());
+    assert!(first.claim(unclaimed, &map, &settings).await.unwrap().is_none());
+    let store = databases.open(RESTORED).await.unwrap();
+    assert_eq!(rows(&dump(&store).await.0), rows(&wanted));
+    assert_eq!(second.inspect().await.unwrap(), None);
+    assert_eq!(first.inspect().await.unwrap_err().cause().code, "TIM-S157");
+}
+
+#[tokio::test]
+async fn restore_interrupted_after_its_commit_is_completed() {
+    let (backup, databases) = (tokens(4).await, Databases::new(Engine::Sqlite, 2).await);
+    let (restore, map) = (databases.restore("place"), databases.even());
+    let writer = claim(&restore, &map, &backup.1).await;
+    let written = write(&writer, &backup.0).await;
+    let last = &databases.0[1];
+    last.sql("CREATE TRIGGER crash BEFORE UPDATE OF cluster ON tim_binding BEGIN SELECT RAISE(ABORT, 'crash'); END").await;
+    writer.finish(&written).await.unwrap_err();
+    databases.open(RESTORED).await.unwrap_err();
+    last.sql("DROP TRIGGER crash").await;
+    assert_eq!(databases.restore("place").inspect().await.unwrap(), None);
+    let store = databases.open(RESTORED).await.unwrap();
+    assert_eq!(rows(&dump(&store).await.0), rows(&backup.0));
+}
+
+#[tokio::test]
+async fn rows_that_differ_from_the_backup_are_not_served() {
+    let (backup, databases) = (tokens(2).await, Databases::new(Engine::Sqlite, 1).await);
+    let (restore, map) = (databases.restore("place"), databases.even());
+    let writer = claim(&restore, &map, &backup.1).await;
+    let written = write(&writer, &backup.0).await;
+    databases.0[0].sql("UPDATE tim_token SET used = 1").await;
+    let error = writer.finish(&written).await.unwrap_err();
+    assert!(
+        error.cause().code == "TIM-S161" && error.observed().contains("tim_token"),
+        "{error}"
+    );
+    databases.open(RESTORED).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn one_used_database_stops_a_restore_before_any_other_is_touched() {
+    let databases = Databases::new(Engine::Sqlite, 2).await;
+    let store = Store::new(config(RESTORED));
+    let used = store
+        .add(database_name("d1"), &databases.0[1].dsn, Limits::default())
+        .unwrap();
+    used.prepare().await.unwrap();
+    used.create_fences(&whole("d1")).await.unwrap();
+    put(&store, &whole("d1"), "token").await;
+    for expected in ["already holds cluster cluster-2", "has rows in tim_token"] {
+        let error = databases.restore("place").inspect().await.unwrap_err();
+        assert!(
+            error.cause().code == "TIM-S157" && error.observed().contains(expected),
+            "{error}"
+        );
+        databases.0[1].sql("DELETE FROM tim_binding").await;
+    }
+    assert_eq!(
+        databases.0[0].sql("SELECT COUNT(*) FROM sqlite_master").await,
+        "0"
+    );
+}
+
+#[tokio::test]
+async fn feature_level_and_an_unfinished_rotation_carry_over() {
+    let source = Databases::new(Engine::Sqlite, 2).await;
+    let (store, map) = (source.found().await, source.even());
+    let first = store.database(&database_name("d0")).unwrap();
+    let (base, level) = (
+        StoredLevel::at(FeatureLevel::BASE),
+        StoredLevel::at(FeatureLevel(2)),
+    );
+    assert!(first.replace_level(base, level).await.unwrap());
+    let names: Vec<String> = (0..8).map(|number| format!("token-{number}")).collect();
+    for name in &names {
+        put(&store, &map, name).await;
+    }
+    while first.rotate(2).await.unwrap() != RotationStep::Done {}
+
+    let target = Databases::new(Engine::Sqlite, 1).await;
+    let restored = target.restore_all(&whole("d0"), &dump(&store).await).await;
+    let database = restored.database(&database_name("d0")).unwrap();
+    assert_eq!(database.stored_level(), Some(level));
+    let (required, active, completed) = (2, 2, 1);
+    assert_eq!(
+        database.key_state(),
+        Some(KeyState {
+            required,
+            active,
+            completed
+        })
+    );
+    while database.rotate(2).await.unwrap() != RotationStep::Done {}
+    let mut config = config(RESTORED);
+    config.keys = config.keys.retire(1).unwrap();
+    let database = Store::new(config)
+        .add(database_name("d0"), &target.0[0].dsn, Limits::default())
+        .unwrap();
+    database.prepare().await.unwrap();
+    for name in &names {
+        assert!(
+            database
+                .find_token(EPOCH, name.as_bytes(), 0)
+                .await
+                .unwrap()
+                .is_some()
+        );
+    }
+}
+
+#[tokio::test]
+async fn schema_of_another_version_is_not_backed_up() {
+    for change in [
+        "ALTER TABLE tim_token ADD COLUMN added BIGINT",
+        "DELETE FROM tim_migration WHERE version LIKE 'm0008%'",
+    ] {
+        let databases = Databases::new(Engine::Sqlite, 1).await;
+        let store = databases.found().await;
+        databases.0[0].sql(change).await;
+        assert_eq!(
+            store.snapshot().await.err().unwrap().cause().code,
+            "TIM-S156",
+            "{change}"
+        );
+    }
+}

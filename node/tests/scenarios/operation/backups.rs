@@ -1,0 +1,150 @@
+//! Backups through the control API, and `tim-node restore`.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::load::{Pair, client};
+use crate::support::{PATIENCE, TestCluster, http, node_binary, operator, replace_file};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+use tim_proto::control::v1::{Backup, BackupPhase, BackupRequest};
+
+/// Runs a subcommand with the first node's configuration, and returns its error.
+fn run(cluster: &TestCluster, arguments: &[&str], place: &Path) -> Result<(), String> {
+    cluster.write_configs();
+    let config = cluster.nodes[0].directory.join("node.toml");
+    let mut command = Command::new(node_binary());
+    command.args(arguments).arg(place).arg("--config").arg(config);
+    let output = command.output().unwrap();
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(String::from_utf8_lossy(&output.stderr)
+            .lines()
+            .last()
+            .unwrap()
+            .to_owned()),
+    }
+}
+
+async fn back_up(cluster: &TestCluster) -> Backup {
+    let mut control = operator::connect(cluster, 0).await;
+    let request = BackupRequest {
+        name: "first".to_owned(),
+    };
+    let poll = async {
+        let mut reply = control.start_backup(request.clone()).await.unwrap().into_inner();
+        while reply.backup.as_ref().unwrap().phase() == BackupPhase::Running {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            reply = control.backup_status(request.clone()).await.unwrap().into_inner();
+        }
+        reply.backup.unwrap()
+    };
+    tokio::time::timeout(PATIENCE, poll).await.unwrap()
+}
+
+/// The texts of the first pair, oldest first.
+async fn history(cluster: &TestCluster, receiver: &str) -> Vec<(i64, Option<String>)> {
+    let (client, _events) = client(cluster, "sender0", 0).await;
+    let mut stored = BTreeMap::new();
+    loop {
+        let oldest = stored.keys().next().copied();
+        let page = client.history(receiver, oldest, 100).await.unwrap();
+        stored.extend(
+            page.into_iter()
+                .map(|message| (message.mid.unwrap(), message.data_string)),
+        );
+        if stored.keys().next().copied() == oldest {
+            return stored.into_iter().collect();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
+    let mut source = TestCluster::prepare(1, &["d0", "d1"]).steady().federated();
+    source.extra = format!(
+        "[backup]\ndirectory = {:?}\n",
+        source.directory.path().join("backups")
+    );
+    source.run_all().await;
+    let pair = Pair::begin(&source, 0, Duration::from_millis(5)).await;
+    let receiver = pair.accounts.1.clone();
+    pair.more(20).await;
+    let backup = back_up(&source).await;
+    assert_eq!(backup.phase(), BackupPhase::Complete, "{backup:?}");
+    assert!(
+        backup.key_id.starts_with("1-") && backup.n_rows > 20,
+        "{backup:?}"
+    );
+    pair.more(5).await;
+    pair.check().await;
+
+    let (mut target, place) = (
+        TestCluster::prepare(1, &["a", "b", "c"]).steady().federated(),
+        Path::new(&backup.place),
+    );
+    let key_file = target.directory.path().join("federation.key");
+    let key = std::fs::read_to_string(&key_file).unwrap();
+    replace_file(&key_file, &crate::support::authority::base64_key(1));
+    assert!(
+        run(&target, &["restore", "--from"], place)
+            .unwrap_err()
+            .starts_with("tim-node: TIM-S156")
+    );
+    replace_file(&key_file, &key);
+    run(&target, &["restore", "--if-empty", "--from"], place).unwrap();
+    target.run_all().await;
+    run(&target, &["restore", "--if-empty", "--from"], place).unwrap();
+    assert!(
+        run(&target, &["restore", "--from"], place)
+            .unwrap_err()
+            .contains("TIM-S157")
+    );
+    assert!(
+        run(&source, &["restore", "--if-empty", "--from"], place)
+            .unwrap_err()
+            .contains("TIM-S157")
+    );
+
+    let (all, restored) = (
+        history(&source, &receiver).await,
+        history(&target, &receiver).await,
+    );
+    assert!((20..all.len()).contains(&restored.len()) && all.starts_with(&restored));
+    let later = Pair::begin(&target, 1, Duration::from_millis(5)).await;
+    later.more(3).await;
+    later.check().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restored_data_center_is_unready_until_it_has_caught_up() {
+    let mut deployment = Deployment::start(&[1, 1]).await;
+    deployment[WEST].register(0, "alice").await;
+    deployment.in_sync().await;
+    let place = deployment[WEST].directory.path().join("backup");
+    deployment.kill(WEST);
+    run(&deployment[WEST], &["backup", "--to"], &place).unwrap();
+    deployment.run(WEST).await;
+    deployment[WEST].register(0, "bob").await;
+    deployment.in_sync().await;
+
+    deployment.wipe(WEST);
+    deployment.isolate(WEST);
+    run(&deployment[WEST], &["restore", "--from"], &place).unwrap();
+    deployment.spawn(WEST);
+    let west = &deployment[WEST];
+    west.until(0, "/status", "syncing", |_, body| body.contains("Syncing"))
+        .await;
+    deployment.until_peer(WEST, EAST, "Unreachable").await;
+    assert_eq!(
+        http::get(west.nodes[0].admin_port, "/readyz").await.unwrap().0,
+        503
+    );
+    deployment.reconnect(WEST);
+    deployment.ready(WEST).await;
+    for name in ["alice", "bob"] {
+        west.login(0, name).await.close().await;
+    }
+}
