@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from benchmarks.backup import backup
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
 from benchmarks.encryption import encryption
@@ -172,6 +173,12 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=rotation)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
     part.add_argument("--messages", type=positive, default=200_000, help="stored before the first rotation")
+    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part = parts.add_parser("backup", parents=[common], help="back up under load, and restore")
+    part.set_defaults(part=backup)
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
+    part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000], help="stored messages")
     part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
     part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     part = parts.add_parser("datacenters", parents=[common], help="replicate between two data centres")

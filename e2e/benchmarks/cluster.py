@@ -38,7 +38,7 @@ class Cluster:
     """All slots start in d0, the source. d1 is empty."""
 
     def __init__(self, program: Path, directory: Path, source: Database, target: Database) -> None:
-        self.program, self.directory, self.source = program, directory, source
+        self.program, self.directory, self.source, self.target = program, directory, source, target
         self.node: Figures = {}
         self.started = False
         secrets = [
