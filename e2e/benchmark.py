@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.backup import backup
+from benchmarks.clusters import clusters
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
 from benchmarks.encryption import encryption
@@ -156,6 +157,12 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=scale_out)
     part.add_argument("--node", type=program, help="the tim-node to measure (default: the one beside the CLI)")
     part.add_argument("--runs", type=positive, default=3, help="before and after")
+    part = parts.add_parser("clusters", help="measure the operator with many TimClusters and no pods")
+    part.set_defaults(part=clusters)
+    part.add_argument("--operator", type=program, required=True, help="the tim-operator to measure")
+    part.add_argument("--clusters", type=positive, default=1_000)
+    part.add_argument("--replicas", type=int, choices=[0, 1], default=1, help="with 1, each cluster waits for its pod")
+    part.add_argument("--idle-seconds", type=positive, default=120)
     part = parts.add_parser("idle", parents=[one_node], help="measure the periodic checks of idle sessions")
     part.set_defaults(part=idle)
     part.add_argument("--baseline", type=program, help="a tim-node to compare with")
@@ -230,7 +237,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="tim-benchmark-") as name:
         root = Path(name)
         root.chmod(0o711)
-        if options.part not in (growth, cost, scale_out):
+        if options.part not in (clusters, growth, cost, scale_out):
             # `tim up` creates the keys and certificates.
             (root / "bench.yaml").write_text(MANIFEST)
             run(options.tim, "--dir", root, "up", root / "bench.yaml", "--detach", "--port", free_port())
