@@ -99,7 +99,7 @@ impl Attempt<'_> {
     async fn run(&self) -> Result<Manifest, Report> {
         self.place.check_unused().await?;
         let files = self.cluster.attachment_store()?;
-        let (mut snapshot, settings) = Box::pin(self.store.snapshot()).await?;
+        let (mut snapshot, settings) = Box::pin(self.store.backup_snapshot()).await?;
         gauge(&names::BACKUP_WRITE_PAUSE).record(snapshot.write_pause.as_secs_f64(), &[]);
         let described = self.describe(&snapshot, &settings);
         // A data centre that could not be restored is refused now, not when the backup is needed.

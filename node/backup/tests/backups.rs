@@ -442,7 +442,7 @@ async fn failed_restore_and_a_killed_one_can_be_repeated() {
     let killed = target.target(&place, Duration::from_millis(100));
     let lease = killed.databases.inspect().await.unwrap().unwrap();
     assert!(!lease.is_held());
-    let (_, settings) = store.snapshot().await.unwrap();
+    let (_, settings) = store.backup_snapshot().await.unwrap();
     killed
         .databases
         .claim(lease, &killed.map, &settings)

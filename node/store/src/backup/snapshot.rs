@@ -73,7 +73,7 @@ impl Store {
     ///
     /// # Errors
     /// A database stayed unusable, or writes could not be paused. Nothing was changed.
-    pub async fn snapshot(&self) -> Result<(Snapshot, Settings), Report> {
+    pub async fn backup_snapshot(&self) -> Result<(Snapshot, Settings), Report> {
         let mut databases = Vec::new();
         for name in self.databases() {
             databases.extend(self.database(&name).as_ref().map(Database::with_own_connections));

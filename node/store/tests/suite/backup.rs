@@ -90,7 +90,7 @@ fn config(cluster: &str) -> StoreConfig {
 }
 
 async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
-    let (mut snapshot, settings) = store.snapshot().await.unwrap();
+    let (mut snapshot, settings) = store.backup_snapshot().await.unwrap();
     let mut batches = Vec::new();
     while let Some(batch) = snapshot.read().await.unwrap() {
         batches.push(batch);
@@ -226,7 +226,7 @@ async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: En
     writer
         .run(&format!("INSERT INTO tim_trimmed VALUES (5, {key}, 1, 1)"))
         .await;
-    let mut taking = Box::pin(store.snapshot());
+    let mut taking = Box::pin(store.backup_snapshot());
     assert!(timeout(BLOCKED, taking.as_mut()).await.is_err());
     let (taken, ()) = tokio::join!(taking, writer.run("COMMIT"));
     let (mut snapshot, _) = taken.unwrap();
@@ -274,7 +274,7 @@ async fn full_snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
     let databases = Databases::new(engine, 1).await;
     let store = databases.found().await;
     put(&store, &databases.even(), "token").await;
-    let (mut snapshot, _) = store.snapshot().await.unwrap();
+    let (mut snapshot, _) = store.backup_snapshot().await.unwrap();
     assert_eq!(snapshot.write_pause, Duration::ZERO);
     sleep(Duration::from_secs(5)).await;
     assert_eq!(snapshot.read().await.unwrap().unwrap().rows.len(), 1);
@@ -424,7 +424,7 @@ async fn schema_of_another_version_is_not_backed_up() {
         let store = databases.found().await;
         databases.0[0].sql(change).await;
         assert_eq!(
-            store.snapshot().await.err().unwrap().cause().code,
+            store.backup_snapshot().await.err().unwrap().cause().code,
             "TIM-S156",
             "{change}"
         );
