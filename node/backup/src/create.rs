@@ -4,13 +4,13 @@
 //! spool of temporary segments, and each is written after its file.
 
 use crate::cluster::Cluster;
-use crate::objects::Objects;
+use crate::objects::{Objects, if_found};
 use crate::place::Place;
 use crate::segments::{self, Reader, Writer, to_batch, to_record};
-use object_store::ObjectStoreExt as _;
+use futures::TryStreamExt as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tim_backup_format::{FORMAT, Key, Manifest, Record, hex, segment};
+use tim_backup_format::{FORMAT, Key, Manifest, Record, hex};
 use tim_catalogue::Report;
 use tim_core::id::MessageKey;
 use tim_store::Store;
@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep};
 /// After reading rows, the backup waits this many times as long, which leaves the databases and the CPU to chat.
 const PAUSE_FACTOR: u32 = 3;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The most bytes of a file in one record.
-const CONTENT_BYTES_MAX: u64 = segment::TARGET_BYTES as u64;
+/// Larger files are split into records of about this size.
+const CONTENT_BYTES: usize = 256 << 10;
 
 /// What a running backup has written.
 #[derive(Debug, Default)]
@@ -184,29 +184,39 @@ impl Attempt<'_> {
         }
     }
 
-    /// Leaves out the rows whose file is gone, as if it had been deleted before the snapshot. Returns their number.
+    /// Returns the number of absent files. An attachment that has been deleted since the snapshot is left out. Otherwise its
+    /// row stays, because it holds the key of a file that may be found again.
     async fn copy_attachments(
         &self,
         mut spooled: Reader<'_>,
         files: Option<&Objects>,
         writer: &mut Writer<'_>,
     ) -> Result<u64, Report> {
-        let mut missing = 0;
+        let (mut deleted, mut lost) = (0, 0);
         while let Some(Record::Rows { table, rows }) = spooled.read().await? {
             let mut kept = Vec::new();
             for row in to_batch(table, rows).rows {
-                let is_kept = match (self.store.stored_attachment(&row), files) {
-                    (Some(id), Some(files)) => Box::pin(copy_file(files, id, writer)).await?,
-                    (Some(_), None) => false,
-                    (None, _) => true,
+                let is_absent = match (self.store.stored_attachment(&row), files) {
+                    (Some(id), Some(files)) => !Box::pin(copy_file(files, id, writer)).await?,
+                    (id, _) => id.is_some(),
                 };
-                missing += u64::from(!is_kept);
-                kept.extend(is_kept.then_some(row));
                 self.progress.update(writer);
+                if is_absent && Box::pin(self.store.is_attachment_deleted(&row)).await {
+                    deleted += 1;
+                } else {
+                    lost += u64::from(is_absent);
+                    kept.push(row);
+                }
             }
             writer.write(to_record(Batch { table, rows: kept })).await?;
         }
-        Ok(missing)
+        match files {
+            // The volume is not mounted, or the bucket or prefix is wrong.
+            Some(files) if lost > 0 && writer.stream.tally.files == 0 => {
+                Err(files.failed(format!("none of the cluster's {lost} attachments is there")))
+            }
+            _ => Ok(deleted + lost),
+        }
     }
 
     /// Deletes this attempt's unused segments and, if it has completed the backup, those of all others.
@@ -230,23 +240,31 @@ async fn copy_file(files: &Objects, id: MessageKey, writer: &mut Writer<'_>) -> 
     let Some(object) = files.get(&name).await? else {
         return Ok(false);
     };
-    let size = object.meta.size;
-    writer.write(Record::File { id: id.0, size }).await?;
-    if size <= CONTENT_BYTES_MAX {
-        let content = object.bytes().await.map_err(|error| files.failed(error))?;
-        writer.write(Record::Content(content)).await?;
-        return Ok(true);
+    let (size, failed) = (object.meta.size, |error: object_store::Error| files.failed(error));
+    if size <= CONTENT_BYTES as u64 {
+        let content = object.bytes().await.map_err(failed)?;
+        writer.write(Record::File { id: id.0, size }).await?;
+        return writer.write(Record::Content(content)).await.map(|()| true);
     }
     drop(object);
-    let path = files.path(&name);
-    for start in (0..size).step_by(segment::TARGET_BYTES) {
-        let content = files
-            .store
-            .get_range(&path, start..size.min(start + CONTENT_BYTES_MAX))
-            .await;
-        writer
-            .write(Record::Content(content.map_err(|error| files.failed(error))?))
-            .await?;
+    // One request for all of it, because an open file outlasts its deletion.
+    let opened = if_found(tim_blobs::download(&files.store, files.path(&name), None).await);
+    let Some(mut chunks) = opened.map_err(failed)? else {
+        return Ok(false);
+    };
+    writer.write(Record::File { id: id.0, size }).await?;
+    let mut content = Vec::new();
+    while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
+        content.extend_from_slice(&chunk);
+        if content.len() >= CONTENT_BYTES {
+            writer
+                .write(Record::Content(std::mem::take(&mut content).into()))
+                .await?;
+        }
     }
-    Ok(true)
+    writer.write(Record::Content(content.into())).await?;
+    match writer.stream.tally.remaining {
+        0 => Ok(true),
+        _ => Err(files.failed(format!("{name} changed while it was read"))),
+    }
 }

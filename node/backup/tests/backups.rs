@@ -154,7 +154,7 @@ impl Site {
         store
     }
 
-    /// Checks the data of [`Self::fill`]. `None` stands for an attachment that must be absent.
+    /// Checks the data of [`Self::fill`]. `None` stands for an attachment whose file was lost.
     async fn check(&self, sizes: &[Option<usize>]) {
         let database = self.database(&self.open().await);
         assert_eq!(
@@ -171,7 +171,7 @@ impl Site {
             let id = MessageKey([index; 16]);
             let found = database.find_attachment(EPOCH, &alice(), id).await.unwrap();
             match (found.map(|found| found.state), *size) {
-                (None, None) => {}
+                (Some(_), None) => {}
                 (Some(AttachmentState::Stored { key, .. }), Some(size)) => {
                     let file = blobs
                         .read(&object_name(id), &key, size as u64, 0..u64::MAX)
@@ -264,13 +264,13 @@ async fn ended(jobs: &Jobs, name: &str) -> Status {
 async fn rows_and_attachments_are_restored_into_another_layout() {
     let (source, target) = (Site::new("old", 2), Site::new("new", 3));
     let store = source.fill(&[100, 0, 50, LARGE]).await;
-    let deleted = object_name(MessageKey([2; 16]));
-    std::fs::remove_file(source.cluster.attachments.directory.join(deleted)).unwrap();
+    let lost = object_name(MessageKey([2; 16]));
+    std::fs::remove_file(source.cluster.attachments.directory.join(lost)).unwrap();
     let place = place(&source.directory.path().join("files/../new dir#1/backup"));
     let manifest = source.back_up(&store, &place).await.unwrap();
     assert_eq!(
         (manifest.rows, manifest.attachments, manifest.attachments_missing),
-        (4, 3, 1)
+        (5, 3, 1)
     );
     let written = files(&source.directory.path().join("new dir#1/backup"));
     assert_eq!((manifest.segments, written.len()), (3, 4));
@@ -278,6 +278,39 @@ async fn rows_and_attachments_are_restored_into_another_layout() {
     assert_eq!(target.restore(&place).await.unwrap(), Some(manifest));
     target.check(&[Some(100), Some(0), None, Some(LARGE)]).await;
     assert_eq!(target.restore(&place).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn attachment_store_without_any_of_the_files_fails_the_backup() {
+    let mut source = Site::new("old", 1);
+    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
+    source.cluster.attachments.directory.push("unmounted");
+    assert_eq!(code(source.back_up(&store, &place(&directory)).await), "TIM-S122");
+    assert!(files(&directory).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn attachment_deleted_after_the_snapshot_is_left_out() {
+    let mut source = Site::new("old", 1);
+    let (store, id) = (source.fill(&[100]).await, MessageKey([0; 16]));
+    let (database, file) = (
+        source.database(&store),
+        source.cluster.attachments.directory.join(object_name(id)),
+    );
+    // The backup calls this between its snapshot and its first read.
+    source.cluster.data_center = Arc::new(move |_: &[String]| {
+        let (runtime, owner) = (tokio::runtime::Handle::current(), alice());
+        let delete = || runtime.block_on(database.delete_attachment(EPOCH, &owner, id));
+        tokio::task::block_in_place(delete).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        Ok(None)
+    });
+    let place = place(&source.directory.path().join("backup"));
+    let manifest = source.back_up(&store, &place).await.unwrap();
+    assert_eq!(
+        (manifest.rows, manifest.attachments, manifest.attachments_missing),
+        (1, 0, 1)
+    );
 }
 
 #[tokio::test]

@@ -7,9 +7,11 @@ mod restore;
 mod snapshot;
 
 use tim_core::feature::FeatureLevel;
+use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 use zeroize::Zeroizing;
 
+use crate::fence::Access;
 use crate::schema::{ATTACHMENT, KEY_BYTES, Kind, Table};
 use crate::store::Store;
 
@@ -75,6 +77,33 @@ fn fits(table: &Table, row: &[Cell]) -> bool {
 }
 
 impl Store {
+    /// Returns whether the attachment in a row of a snapshot is known to have been deleted since.
+    pub async fn is_attachment_deleted(&self, row: &[Cell]) -> bool {
+        let key = &[ATTACHMENT.key_of(row).to_vec()];
+        let slot = Slot(row[0].as_number() as u32);
+        for name in self.databases() {
+            let Ok(database) = self.database(&name) else {
+                continue;
+            };
+            let read = database
+                .transact(Access::Read, &move |transaction| {
+                    Box::pin(async move {
+                        let fences = transaction.all_fences().await?;
+                        let is_served = fences
+                            .iter()
+                            .any(|fence| fence.is_serving() && fence.covers(slot));
+                        let rows = transaction.rows_by_key(&ATTACHMENT, key).await?;
+                        Ok((transaction, is_served.then_some(rows)))
+                    })
+                })
+                .await;
+            if let Ok(Some(rows)) = read {
+                return rows.iter().all(|row| self.stored_attachment(row).is_none());
+            }
+        }
+        false
+    }
+
     /// Returns a hash that identifies a storage key; `None` if that generation is not loaded or is retired.
     #[must_use]
     pub fn key_hash(&self, generation: u32) -> Option<u32> {

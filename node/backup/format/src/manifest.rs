@@ -43,7 +43,7 @@ pub struct Manifest {
     pub rows: u64,
     /// The number of attachment files.
     pub attachments: u64,
-    /// Attachments that were left out because their file no longer existed.
+    /// Attachments whose file was deleted during the backup, or lost.
     pub attachments_missing: u64,
     /// The number of segments.
     pub segments: u64,

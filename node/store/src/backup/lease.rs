@@ -129,10 +129,7 @@ impl Restore {
             .iter()
             .any(|content| matches!(content, Content::Restored))
         {
-            for database in &self.databases {
-                self.bind(database, None).await.map_err(|error| error.report())?;
-            }
-            return Ok(None);
+            return Box::pin(self.complete_committed()).await.map(|()| None);
         }
         let mut first: Option<Lease> = None;
         for (database, content) in self.databases.iter().zip(contents) {
@@ -149,6 +146,27 @@ impl Restore {
             }
         }
         Ok(first)
+    }
+
+    /// Binds the remaining databases. Until a node has run, all must be restored: nodes would found a missing range anew.
+    async fn complete_committed(&self) -> Result<(), Report> {
+        let failed = |error: StoreError| error.report();
+        let mut other = None;
+        for database in &self.databases {
+            self.bind(database, None).await.map_err(failed)?;
+            match self.content(database).await.map_err(failed)? {
+                Content::Restored if database.has_joined_founded_cluster().await.map_err(failed)? => {
+                    return Ok(());
+                }
+                Content::Restored => {}
+                _ => other = Some(database.name()),
+            }
+        }
+        other.map_or(Ok(()), |name| {
+            let observed =
+                format!("some databases hold a complete restore that database {name} is not part of");
+            Err(Report::new(&storage::RESTORE_TARGET_NOT_EMPTY, observed))
+        })
     }
 
     async fn content(&self, database: &Database) -> Result<Content, StoreError> {

@@ -329,6 +329,18 @@ async fn restore_interrupted_after_its_commit_is_completed() {
 }
 
 #[tokio::test]
+async fn restore_with_a_replaced_database_does_not_count_as_complete() {
+    let mut databases = Databases::new(Engine::Sqlite, 2).await;
+    databases.restore_all(&databases.even(), &tokens(4).await).await;
+    databases.0[1] = Fresh::new(Engine::Sqlite).await;
+    let error = databases.restore("place").inspect().await.unwrap_err();
+    assert!(
+        error.cause().code == "TIM-S157" && error.observed().contains("d1"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
 async fn rows_that_differ_from_the_backup_are_not_served() {
     let (backup, databases) = (tokens(2).await, Databases::new(Engine::Sqlite, 1).await);
     let (restore, map) = (databases.restore("place"), databases.even());

@@ -122,7 +122,7 @@ fn show(terminal: &Terminal, global: &Global, headline: &str, manifest: &Value) 
         let reason = "deleted during the backup, or lost from the attachment store";
         terminal.result(format!(
             "  {:<15}{} attachments ({reason})",
-            "Left out",
+            "Missing",
             count(missing)
         ));
     }
