@@ -401,7 +401,8 @@ async fn wrong_key_or_settings_and_a_used_target_are_refused() {
             .generation,
         2
     );
-    let mistakes: [(fn(&mut Site), &str); 6] = [
+    type Mistake = fn(&mut Site);
+    let mistakes: [(Mistake, &str); 6] = [
         (|site| site.keys[0] = [9; 32], "TIM-S155"),
         (|site| site.keys[1] = [9; 32], "TIM-S155"),
         (|site| site.keys.truncate(1), "TIM-S155"),
