@@ -18,7 +18,7 @@ mod draft;
 mod edit;
 mod error;
 pub mod friend_requests;
-mod history;
+pub mod history;
 mod listing;
 mod messaging;
 pub mod messenger;
