@@ -102,6 +102,9 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)").message(
         "TIM-C104 clusterId cannot be changed, added or removed: databases and certificates are bound to it. try: a new TimCluster"
     ).field_path(".clusterId"),
+    validation = Rule::new("has(self.databases) && size(self.databases) > 0 || !has(self.storage.storageClassName) || has(oldSelf.storage.storageClassName) && self.storage.storageClassName == oldSelf.storage.storageClassName").message(
+        "TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced"
+    ),
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))").message(
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
     ),
@@ -226,7 +229,7 @@ pub struct TimClusterSpec {
     pub backup: Option<Box<Backup>>,
 
     /// Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.
-    /// Removing the field afterwards triggers a rolling restart. Refused by `tim up`; use `tim restore`.
+    /// Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Box<Restore>>,
 

@@ -50,6 +50,10 @@
   message: "TIM-C104 storage.size cannot shrink (from 1Gi to 1G): volumes only grow. try: size: 1Gi"
   old: {}
   spec: {storage: {size: 1G}}
+- name: storage class changed under SQLite
+  message: "TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced"
+  old: {storage: {storageClassName: fast}}
+  spec: {storage: {storageClassName: slow}}
 - name: storage class removed
   message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class"
   old: {storage: {storageClassName: fast}}

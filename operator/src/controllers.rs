@@ -54,15 +54,27 @@ pub(crate) async fn run(context: Arc<Context>, settings: &Settings, stop: Cancel
         some => some.iter().map(|namespace| Some(namespace.trim())).collect(),
     };
     let concurrency = settings.concurrency;
-    let all = namespaces.into_iter().map(|namespace| {
+    let (context, stop) = (&context, &stop);
+    let all = namespaces.into_iter().map(|namespace| async move {
         let scope = Scope {
             client: context.client.clone(),
             namespace: namespace.map(str::to_owned),
         };
-        let clusters = clusters(Arc::clone(&context), &scope, concurrency, stop.clone());
-        let repartitions = repartitions(Arc::clone(&context), &scope, concurrency, stop.clone());
-        let backups = backup::run(Arc::clone(&context), &scope, concurrency, stop.clone());
-        futures::future::join3(clusters, repartitions, backups)
+        let optional = Optional {
+            ingresses: scope.can_list::<Ingress>().await,
+            backups: scope.can_list::<tim_crds::TimBackup>().await,
+        };
+        let clusters = clusters(Arc::clone(context), &scope, optional, concurrency, stop.clone());
+        let repartitions = repartitions(Arc::clone(context), &scope, concurrency, stop.clone());
+        let backups = optional
+            .backups
+            .then(|| backup::run(Arc::clone(context), &scope, concurrency, stop.clone()));
+        futures::future::join3(
+            clusters,
+            repartitions,
+            futures::future::OptionFuture::from(backups),
+        )
+        .await
     });
     join_all(all).await;
 }
@@ -73,7 +85,37 @@ struct Scope {
     namespace: Option<String>,
 }
 
+/// The kinds that the CRDs or roles of an earlier release may lack. A watch that keeps failing would delay all others.
+#[derive(Clone, Copy)]
+struct Optional {
+    ingresses: bool,
+    backups: bool,
+}
+
 impl Scope {
+    /// Returns false, with a warning, if the kind is forbidden or not installed.
+    async fn can_list<K>(&self) -> bool
+    where
+        K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+        K: Clone + std::fmt::Debug + serde::de::DeserializeOwned,
+    {
+        let cause = match self
+            .api::<K>()
+            .list_metadata(&kube::api::ListParams::default().limit(1))
+            .await
+        {
+            Err(kube::Error::Api(status)) if status.code == 403 => &tim_catalogue::kubernetes::FORBIDDEN,
+            Err(kube::Error::Api(status)) if status.code == 404 => &tim_catalogue::kubernetes::CRD_MISSING,
+            _ => return true,
+        };
+        let kind = K::plural(&());
+        tracing::warn!(
+            code = cause.code,
+            "not watching {kind}; update the CRDs and roles, then restart the operator"
+        );
+        false
+    }
+
     fn api<K>(&self) -> Api<K>
     where
         K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
@@ -88,6 +130,7 @@ impl Scope {
 fn clusters(
     context: Arc<Context>,
     scope: &Scope,
+    optional: Optional,
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
@@ -99,9 +142,13 @@ fn clusters(
     controller = watch_labelled::<ServiceAccount>(controller, scope, &context);
     controller = watch_labelled::<PodDisruptionBudget>(controller, scope, &context);
     controller = watch_labelled::<NetworkPolicy>(controller, scope, &context);
-    controller = watch_labelled::<Ingress>(controller, scope, &context);
+    if optional.ingresses {
+        controller = watch_labelled::<Ingress>(controller, scope, &context);
+    }
     controller = watch_neighbours(controller, scope, &context);
-    controller = backup::watch(controller, scope, &context);
+    if optional.backups {
+        controller = backup::watch(controller, scope, &context);
+    }
     let known = controller.store();
     let (on_secret, on_repartition, on_error) =
         (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));

@@ -83,14 +83,11 @@ impl ClusterSecrets {
         let mut provided_key_problem = None;
         if let Some(reference) = &cluster.spec.storage_key_secret_ref {
             // Without an entry in `found`, no action can write, own or delete a storage key.
-            let generated = found.remove(&SecretKind::Storage);
+            found.remove(&SecretKind::Storage);
             foreign.remove(&SecretKind::Storage);
-            let is_used = generated.is_some_and(|secret| Ownership::of(&secret.metadata, cluster).is_ours());
-            let used = storage_key.take().filter(|_| is_used);
-            match read_provided_key(&api, reference, used.as_ref().map(|key| key.as_slice())).await? {
-                Ok(key) => storage_key = Some(key),
-                Err(report) => provided_key_problem = Some(report),
-            }
+            let read = read_key(&api, reference).await?;
+            provided_key_problem = read.as_ref().err().cloned();
+            storage_key = read.ok();
         }
         let shared = shared_secret(&api, cluster).await?;
         let own = storage_key.as_ref().map(|key| key.as_slice());
@@ -111,6 +108,20 @@ impl ClusterSecrets {
             provided_key_problem,
             federation_id,
         })
+    }
+
+    /// Checks that a storage key in a new place has the keys of the `previous` one, if that still exists.
+    pub(crate) async fn check_move(
+        &mut self,
+        context: &Context,
+        cluster: &TimCluster,
+        previous: &StorageKeySecret,
+    ) -> Result<(), Failure> {
+        let (api, wanted) = (self.api(context), provided_key::location(cluster));
+        if let (Ok(new), Ok(used)) = (read_key(&api, &wanted).await?, read_key(&api, previous).await?) {
+            self.provided_key_problem = provided_key::check_continues(&wanted, &new, &used).err();
+        }
+        Ok(())
     }
 
     /// What the plan has to know of them.
@@ -425,18 +436,14 @@ impl ClusterSecrets {
     }
 }
 
-/// Reads the key of `spec.storageKeySecretRef`. `used` is the key that the operator generated earlier, if it still exists.
-async fn read_provided_key(
+/// Reads a storage key ring.
+async fn read_key(
     api: &Api<Secret>,
     reference: &StorageKeySecret,
-    used: Option<&[u8]>,
 ) -> Result<Result<Zeroizing<Vec<u8>>, Report>, Failure> {
     let secret = api.get_opt(&reference.name).await;
     let secret = secret.map_err(Failure::api(format!("read Secret {}", reference.name)))?;
-    Ok(provided_key::read(reference, secret.as_ref()).and_then(|key| {
-        provided_key::check_continues(reference, key, used.unwrap_or_default())?;
-        Ok(Zeroizing::new(key.to_vec()))
-    }))
+    Ok(provided_key::read(reference, secret.as_ref()).map(|key| Zeroizing::new(key.to_vec())))
 }
 
 /// Reads the Secret of `spec.dataCenter.secretRef`.

@@ -1,6 +1,6 @@
 //! The storage key of `spec.storageKeySecretRef`, which the operator only reads.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Secret};
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, cluster::StorageKeySecret};
 
@@ -18,6 +18,36 @@ pub fn location(cluster: &TimCluster) -> StorageKeySecret {
         name: names::secret(name, SecretKind::Storage),
         key: STORAGE_KEY_FILE.to_owned(),
     })
+}
+
+/// Returns where the pod template still takes the storage key from, if the spec now names another place and nodes have stored data.
+pub fn previous_location(cluster: &TimCluster, set: &StatefulSet) -> Option<StorageKeySecret> {
+    const VOLUME: &str = "storage";
+    cluster.status.as_ref()?.partitions.as_ref()?;
+    let overlay = cluster
+        .spec
+        .pod
+        .overlay
+        .get("spec")
+        .and_then(|spec| spec["volumes"].as_array());
+    if overlay
+        .into_iter()
+        .flatten()
+        .any(|volume| volume["name"] == VOLUME)
+    {
+        return None;
+    }
+    let volumes = set.spec.as_ref()?.template.spec.as_ref()?.volumes.as_ref()?;
+    let secret = volumes
+        .iter()
+        .find(|volume| volume.name == VOLUME)?
+        .secret
+        .as_ref()?;
+    let mounted = StorageKeySecret {
+        name: secret.secret_name.clone()?,
+        key: secret.items.as_ref()?.first()?.key.clone(),
+    };
+    (mounted != location(cluster)).then_some(mounted)
 }
 
 /// Returns the text of the provided key ring.
@@ -50,9 +80,7 @@ pub fn check_continues(reference: &StorageKeySecret, provided: &[u8], used: &[u8
         reference,
         "does not begin with the storage keys that the cluster has used",
     );
-    Err(report.with_remedy(
-        "copy those keys into the Secret; if no data needs them, delete the generated key instead",
-    ))
+    Err(report.with_remedy("copy those keys into the Secret, or revert spec.storageKeySecretRef"))
 }
 
 fn unusable(reference: &StorageKeySecret, reason: &str) -> Report {

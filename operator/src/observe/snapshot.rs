@@ -87,6 +87,10 @@ impl Snapshot {
             warnings: BTreeMap::new(),
             fully_watched: false,
         };
+        let set = snapshot.stateful_set.as_ref();
+        if let Some(previous) = set.and_then(|set| tim_plan::provided_key::previous_location(cluster, set)) {
+            snapshot.secrets.check_move(context, cluster, &previous).await?;
+        }
         let waiting = snapshot.waiting();
         snapshot.fully_watched = waiting.is_empty() && !snapshot.has_name_conflict(cluster);
         for uid in waiting {

@@ -65,6 +65,7 @@ async fn full_a_cluster_fits_into_a_platform() -> anyhow::Result<()> {
         });
         let cluster = start_with_provided_secrets(sandbox, spec).await?;
         let key = sandbox.api::<Secret>().get("vault").await?;
+        refuse_another_key(sandbox, &cluster).await?;
         change_metadata(sandbox, &cluster).await?;
         add_and_remove_routes(sandbox, &cluster).await?;
         inspect(sandbox).await?;
@@ -108,6 +109,21 @@ async fn start_with_provided_secrets(sandbox: &Sandbox, spec: Value) -> anyhow::
         "a key was generated"
     );
     Ok(cluster)
+}
+
+async fn refuse_another_key(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
+    let pods = uids(cluster).await?;
+    let ring = format!("--from-literal=ring={}=", "A".repeat(43));
+    sandbox
+        .kubectl(&["create", "secret", "generic", "other", &ring])
+        .await?;
+    cluster
+        .patch(json!({"storageKeySecretRef": {"name": "other"}}))
+        .await?;
+    cluster.until_condition("Reconciled", "False", "TIM-K120").await?;
+    change(cluster, json!({"storageKeySecretRef": {"name": "vault"}})).await?;
+    anyhow::ensure!(uids(cluster).await? == pods, "a node was restarted");
+    Ok(())
 }
 
 async fn change_metadata(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {

@@ -198,7 +198,7 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
 /// Judges.
 pub fn judge(observed: &Observation) -> Judgement {
     stopped_on_purpose(observed)
-        .or_else(|| not_queried(observed))
+        .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
         .or_else(|| unavailable(observed))
         .or_else(|| silent_nodes(observed))
         .or_else(|| databases(observed))
@@ -206,6 +206,7 @@ pub fn judge(observed: &Observation) -> Judgement {
         .or_else(|| troubled_nodes(observed))
         .or_else(|| split_view(observed))
         .or_else(|| control_group(observed))
+        .or_else(|| not_queried(observed))
         .or_else(|| controller(observed))
         .or_else(|| under_way(observed))
         .or_else(|| troubles_beside(observed))
@@ -350,8 +351,9 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
 }
 
 fn silent_nodes(observed: &Observation) -> Option<Judgement> {
-    let silent =
-        observed.names(|node| node.wanted && node.present && node.reply.is_none() && !node.is_starting());
+    let silent = observed.names(|node| {
+        node.wanted && node.present && node.reply.is_none() && !node.pod_ready && !node.is_starting()
+    });
     let gone = observed.names(|node| node.wanted && !node.present);
     let (names, verb) = match (silent.is_empty(), gone.is_empty()) {
         (false, _) => (silent, "not responding"),

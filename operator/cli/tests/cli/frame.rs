@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 48] = [
+const CALLS: [&[&str]; 50] = [
     &[],
     &["--help"],
     &["--version"],

@@ -171,10 +171,10 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     let refusal = super::storage_key::refusal(observed);
     problems.extend(refusal.map(|report| Problem::stalling(Area::Objects, report)));
     let storage_key = SecretKind::Storage;
-    if observed.cluster.spec.storage_key_secret_ref.is_some() {
-        let unusable = observed.secrets.provided_key_problem.clone();
+    let unusable = observed.secrets.provided_key_problem.clone();
+    if unusable.is_some() || observed.cluster.spec.storage_key_secret_ref.is_some() {
         problems.extend(unusable.map(|report| Problem::blocking(Area::Databases, report)));
-    } else if let Some(report) = super::backup::missing_key(observed).filter(|_| !has_been_made(observed)) {
+    } else if let Some(report) = super::backup::missing_key(observed, storage_key) {
         problems.push(Problem::blocking(Area::Databases, report));
     } else if !observed.secrets.present.contains(&storage_key) && has_been_made(observed) {
         let name = names::secret(&intent.name, storage_key);

@@ -427,3 +427,14 @@ fn ready_pods_that_cannot_be_queried_are_not_an_outage() {
     observed.nodes.iter_mut().for_each(|node| node.pod_ready = false);
     assert_eq!(verdict(&observed).0, Verdict::Unavailable);
 }
+
+#[test]
+fn a_node_that_cannot_be_queried_hides_no_outage_that_others_report() {
+    let mut observed = healthy();
+    all_replies(&mut observed, |reply| {
+        reply.databases = vec![database("d0", false), database("d1", false)]
+    });
+    observed.nodes[0].reply = None;
+    observed.nodes[0].pod_ready = true;
+    assert_eq!(verdict(&observed).0, Verdict::Unavailable);
+}
