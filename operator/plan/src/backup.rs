@@ -15,6 +15,7 @@ use tim_catalogue::{Report, kubernetes_backup as causes};
 use tim_crds::{
     TimBackup, TimBackupStatus, TimCluster, Time,
     backup::{BackupPhase, BackupProgress, RequiredKey},
+    cluster::Restore,
 };
 use tim_proto::control::v1::{Backup, BackupPhase as NodePhase, BackupReply, Cause};
 
@@ -109,6 +110,12 @@ pub enum Action {
 pub fn is_settled(backup: &TimBackup) -> bool {
     let is_final = matches!(backup.phase(), BackupPhase::Completed | BackupPhase::Failed);
     backup.metadata.deletion_timestamp.is_some() || is_final && !backup.spec.delete_data
+}
+
+/// Returns `spec.restore` until the status records it as complete.
+pub fn unfinished_restore(cluster: &TimCluster) -> Option<&Restore> {
+    let is_restored = cluster.status.iter().any(|status| status.restored_from.is_some());
+    cluster.spec.restore.as_deref().filter(|_| !is_restored)
 }
 
 /// Returns the name in the bucket. It includes part of the UID, so that a new object never adopts an older backup.

@@ -160,7 +160,8 @@ fn restarting_settings(
     if let Some(backup) = &spec.backup {
         settings["backup"] = json!(backup.s3);
     }
-    if let Some(restore) = &spec.restore {
+    // Its completion replaces the pods, whose init container would otherwise run again after a reboot of their machine.
+    if let Some(restore) = crate::backup::unfinished_restore(cluster) {
         settings["restore"] = json!(restore);
     }
     if let Some(data_center) = &spec.data_center {

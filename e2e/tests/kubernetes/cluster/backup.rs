@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use k8s_openapi::api::core::v1::{Namespace, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_client::wire::TimMessage;
@@ -199,6 +199,13 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
     let begin = Instant::now();
     cluster
         .patch(json!({"restore": {"backupName": saved.backup_name}}))
+        .await?;
+    cluster.until_condition("Restored", "True", "").await?;
+    let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
+    cluster
+        .until_pods("pods without the restore", |pods| {
+            pods.len() == 2 && pods.values().all(is_plain)
+        })
         .await?;
     let status = cluster.until_serving(2).await?.status.context("no status")?;
     eprintln!(

@@ -79,10 +79,10 @@ pub static RESTORE_KEY_MISSING: Cause = Cause {
     code: "TIM-K146",
     name: "restore_key_missing",
     reason: "RestoreKeyMissing",
-    what: "A cluster with spec.restore has no storage key.",
-    why: "A backup does not contain its key, and a generated key could not decrypt it.",
+    what: "A cluster with spec.restore lacks its storage key or federation key.",
+    why: "A backup contains neither key, and generated keys would not match it.",
     meaning: "No node is created until the Secret exists.",
-    remedy: "create the Secret with the storage key of the cluster that was backed up",
+    remedy: "create the Secret with the key of the cluster that was backed up",
     severity: Severity::Stays,
 };
 

@@ -6,8 +6,15 @@ use tim_crds::TimCluster;
 
 use super::facts;
 use crate::{
-    action::SecretKind, backup::schedule, condition::Judgement, intent::Intent, objects::RESTORE_CONTAINER,
-    observed::Observed, provided_key, trust::STORAGE_KEY_FILE,
+    action::SecretKind,
+    backup::{schedule, unfinished_restore},
+    condition::Judgement,
+    intent::Intent,
+    names,
+    objects::RESTORE_CONTAINER,
+    observed::Observed,
+    provided_key,
+    trust::{FEDERATION_KEY_FILE, STORAGE_KEY_FILE},
 };
 
 /// How long a restore runs before the status explains the delay.
@@ -42,16 +49,15 @@ pub(super) fn needs_key(cluster: &TimCluster) -> bool {
     cluster.spec.backup.is_some() || cluster.spec.restore.is_some() || has_history
 }
 
-/// Returns the value of `status.restoredFrom`. A node responds only after its pod's restore has succeeded.
+/// Returns the value of `status.restoredFrom`. A node whose revision includes the restore responds only after it succeeded.
 pub(super) fn restored_from(observed: &Observed) -> Option<String> {
-    let recorded = observed
-        .cluster
-        .status
-        .as_ref()
-        .and_then(|status| status.restored_from.clone());
-    let has_started = observed.nodes.iter().any(|node| node.report.is_some());
-    let restore = observed.cluster.spec.restore.as_ref().filter(|_| has_started);
-    recorded.or_else(|| Some(restore?.backup_name.clone()))
+    let Some(restore) = unfinished_restore(&observed.cluster) else {
+        return observed.cluster.status.as_ref()?.restored_from.clone();
+    };
+    let revision = Intent::of(observed).revision;
+    let mut nodes = observed.nodes.iter();
+    let has_started = nodes.any(|node| node.report.is_some() && node.revision == revision);
+    has_started.then(|| restore.backup_name.clone())
 }
 
 pub(super) fn restore_condition(observed: &Observed) -> Option<Judgement> {
@@ -67,21 +73,24 @@ pub(super) fn restore_condition(observed: &Observed) -> Option<Judgement> {
     Some(Judgement::yes("Restoring", "Restoring", message))
 }
 
-/// Reports the missing key of a cluster that starts from a backup.
-pub(super) fn missing_key(observed: &Observed) -> Option<Report> {
-    observed.cluster.spec.restore.as_ref()?;
-    let secret = provided_key::location(&observed.cluster).name;
-    let observation = format!(
-        "create Secret {secret} with the backup's {STORAGE_KEY_FILE}; no key is generated for a restore"
-    );
-    let is_missing = !observed.secrets.present.contains(&SecretKind::Storage);
-    is_missing.then(|| Report::new(&causes::RESTORE_KEY_MISSING, observation))
+/// Reports a key that an unfinished restore needs and that does not exist.
+pub(super) fn missing_key(observed: &Observed, kind: SecretKind) -> Option<Report> {
+    let cluster = &observed.cluster;
+    unfinished_restore(cluster).filter(|_| !observed.secrets.present.contains(&kind))?;
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let (secret, file) = match kind {
+        SecretKind::Federation => (names::secret(name, kind), FEDERATION_KEY_FILE),
+        _ => (provided_key::location(cluster).name, STORAGE_KEY_FILE),
+    };
+    let observation =
+        format!("create Secret {secret} with the backup's {file}; no key is generated for a restore");
+    Some(Report::new(&causes::RESTORE_KEY_MISSING, observation))
 }
 
 /// Reports a volume that exists before the cluster that starts from a backup has created any.
 pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
     let is_new = observed.cluster.spec.restore.is_some() && !super::problems::has_been_made(observed);
-    let claim = crate::names::volume_claim(observed.volumes.keys().next().filter(|_| is_new)?);
+    let claim = names::volume_claim(observed.volumes.keys().next().filter(|_| is_new)?);
     let observation = format!(
         "a restore needs new volumes, but claim {claim} exists; use another cluster name, or delete the claim if its data is not needed"
     );

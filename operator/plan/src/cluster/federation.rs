@@ -10,7 +10,8 @@ use tim_config::BootstrapPeer;
 use tim_crds::cluster::FederationStatus;
 
 use crate::{
-    action::SecretKind, condition::Judgement, names, observed::Observed, trust::FEDERATION_KEY_FILE,
+    action::SecretKind, backup::unfinished_restore, condition::Judgement, names, observed::Observed,
+    trust::FEDERATION_KEY_FILE,
 };
 
 const CONNECTED: &str = "FederationConnected";
@@ -22,7 +23,9 @@ fn published_id(observed: &Observed) -> Option<&String> {
 
 /// Returns whether a key may be generated. Users' host records name the ID, so a lost key is never replaced.
 pub(super) fn may_create_key(observed: &Observed) -> bool {
-    observed.cluster.spec.federation.is_some() && published_id(observed).is_none()
+    observed.cluster.spec.federation.is_some()
+        && published_id(observed).is_none()
+        && unfinished_restore(&observed.cluster).is_none()
 }
 
 /// Reports a key that is lost, malformed or not the one of the published ID.
@@ -36,7 +39,7 @@ pub(super) fn key_problem(observed: &Observed) -> Option<Report> {
         (Some(id), Some(published)) if id != published => {
             format!("is not the key of {published}; restore it from a backup")
         }
-        _ => return None,
+        _ => return super::backup::missing_key(observed, SecretKind::Federation),
     };
     let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
     let name = names::secret(cluster, SecretKind::Federation);
@@ -48,7 +51,13 @@ pub(super) fn key_problem(observed: &Observed) -> Option<Report> {
 
 pub(super) fn status(observed: &Observed) -> Option<FederationStatus> {
     observed.cluster.spec.federation.as_ref()?;
-    let id = published_id(observed).or(observed.secrets.federation_id.as_ref())?;
+    // A restore has yet to check the key, and a published ID could not be corrected.
+    let checked = observed
+        .secrets
+        .federation_id
+        .as_ref()
+        .filter(|_| unfinished_restore(&observed.cluster).is_none());
+    let id = published_id(observed).or(checked)?;
     let peer = observed
         .federation
         .directory

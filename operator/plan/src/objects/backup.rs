@@ -11,7 +11,10 @@ use tim_crds::{
 use toml::Table;
 
 use super::{CONTAINER, RESTORE_CONTAINER, Source, pod::SECRET_MODE};
-use crate::attachments::{credential_files, s3_section};
+use crate::{
+    attachments::{credential_files, s3_section},
+    backup::unfinished_restore,
+};
 
 /// A volume with a `[backup]` section and its credentials. A restore has its own, because its bucket may differ.
 struct Bucket {
@@ -56,7 +59,7 @@ pub(super) fn files(cluster: &TimCluster, node_toml: &str) -> Result<Vec<(String
         .backup
         .iter()
         .map(|backup| (&DESTINATION, &backup.s3));
-    let origin = cluster.spec.restore.iter().map(|restore| (&ORIGIN, &restore.s3));
+    let origin = unfinished_restore(cluster).map(|restore| (&ORIGIN, &restore.s3));
     destination
         .chain(origin)
         .map(|(bucket, s3)| Ok((bucket.file.to_owned(), bucket.render(s3, node_toml)?)))
@@ -71,8 +74,7 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
         return;
     };
     // Once restored, a database that is lost later must be reported, not silently refilled from an old backup.
-    let is_restored = cluster.status.iter().any(|status| status.restored_from.is_some());
-    if let Some(restore) = cluster.spec.restore.as_ref().filter(|_| !is_restored) {
+    if let Some(restore) = unfinished_restore(cluster) {
         let container = restore_container(pod["containers"][index].clone(), restore);
         // Last, so that a database proxy in a sidecar is already running.
         push(&mut pod["initContainers"], container);

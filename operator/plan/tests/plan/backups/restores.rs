@@ -138,7 +138,6 @@ fn a_restore_waits_for_its_key_and_is_never_repeated() {
     assert!(is_true(&status.conditions, "Restoring") && status.restored_from.is_none());
     assert_eq!(pod(&model.cluster)["initContainers"][0]["name"], "restore");
 
-    let before = revision(&model.cluster);
     model.secrets.present.insert(SecretKind::Storage);
     let mut reusing = model.observed();
     reusing.volumes.insert("chat-0".into(), Default::default());
@@ -147,13 +146,41 @@ fn a_restore_waits_for_its_key_and_is_never_repeated() {
         (refused.problems[0].cause().code, refused.actions.len()),
         ("TIM-K148", 0)
     );
+    let with_restore = revision(&model.cluster);
+    // The second time replaces the pods that have the init container.
     model.settle();
+    model.settle();
+    assert_ne!(model.nodes[0].revision, with_restore);
+    let restored = revision(&model.cluster);
     model.edit(|spec| spec.replicas = 0);
     model.settle();
     let status = model.cluster.status.as_ref().unwrap();
     assert_eq!(status.restored_from.as_deref(), Some("monday"));
     assert!(pod(&model.cluster)["initContainers"].is_null());
-    assert_eq!(revision(&model.cluster), before);
+    model.edit(|spec| spec.restore = None);
+    assert_eq!(revision(&model.cluster), restored);
+}
+
+#[test]
+fn a_restore_waits_for_the_federation_key_and_publishes_no_id() {
+    let mut model = restoring();
+    model.edit(|spec| spec.federation = serde_json::from_value(json!({"network": "n"})).unwrap());
+    model.secrets.present.insert(SecretKind::Storage);
+    let waiting = plan(&model.observed());
+    assert!(
+        !waiting
+            .actions
+            .contains(&Action::CreateSecret(SecretKind::Federation))
+    );
+    assert!(
+        waiting.problems[0]
+            .to_string()
+            .starts_with("TIM-K146 create Secret chat-federation")
+    );
+    model.secrets.present.insert(SecretKind::Federation);
+    model.secrets.federation_id = Some("unchecked".into());
+    let restoring = plan(&model.observed());
+    assert!(restoring.problems.is_empty() && restoring.status.federation.is_none());
 }
 
 #[test]
@@ -163,7 +190,11 @@ fn a_long_restore_is_explained_and_then_stalls() {
     model.settle();
     let mut observed = model.observed();
     observed.cluster.status = None;
+    observed.nodes[0].revision = "without the restore".into();
+    assert_eq!(plan(&observed).status.restored_from, None);
+    observed.desired_workload = observed.workload.as_ref().unwrap().hash.clone().unwrap();
     let node = &mut observed.nodes[0];
+    node.revision = revision(&observed.cluster);
     (node.phase, node.ready, node.report) = (NodePhase::Pending, false, None);
     let reason = "init container restore is still running".to_owned();
     observed.kubernetes.pending.insert("chat-0".into(), reason);
