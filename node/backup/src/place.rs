@@ -153,11 +153,16 @@ impl Place {
 
     /// Returns the IDs of all attempts that have segments here.
     pub(crate) async fn attempts(&self) -> Result<Vec<String>, Report> {
-        let entries = self.entries().await?;
-        Ok(entries
-            .iter()
-            .filter_map(|name| id_of(name).map(str::to_owned))
-            .collect())
+        let mut ids = Vec::new();
+        for name in self.entries().await? {
+            let Some(id) = id_of(&name) else { continue };
+            // SeaweedFS keeps listing a prefix after its last object has been deleted.
+            let first = self.0.store.list(Some(&self.0.path(&name))).try_next().await;
+            if self.0.directory.is_some() || first.map_err(|error| self.0.failed(error))?.is_some() {
+                ids.push(id.to_owned());
+            }
+        }
+        Ok(ids)
     }
 
     pub(crate) async fn delete_segments(&self, id: &str) -> Result<(), Report> {
