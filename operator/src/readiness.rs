@@ -4,12 +4,12 @@ use kube::Client;
 use kube::api::{Api, ListParams};
 use std::time::Duration;
 use tim_catalogue::{Report, kubernetes};
-use tim_crds::{TimBackup, TimCluster, TimRepartition};
+use tim_crds::{TimCluster, TimRepartition};
 
 /// How often it looks.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Returns when all resources can be listed. Says once what is missing.
+/// Returns when TimClusters and TimRepartitions can be listed. Says once what is missing.
 pub(crate) async fn wait_for_resources(client: &Client) {
     let mut said = None;
     loop {
@@ -26,19 +26,24 @@ pub(crate) async fn wait_for_resources(client: &Client) {
 
 async fn missing(client: &Client) -> Option<Report> {
     let one = ListParams::default().limit(1);
-    let listed = async {
-        Api::<TimCluster>::all(client.clone()).list_metadata(&one).await?;
-        Api::<TimRepartition>::all(client.clone())
+    let clusters = Api::<TimCluster>::all(client.clone())
+        .list_metadata(&one)
+        .await
+        .err();
+    let failure = match clusters {
+        Some(error) => Some(error),
+        None => Api::<TimRepartition>::all(client.clone())
             .list_metadata(&one)
-            .await?;
-        Api::<TimBackup>::all(client.clone()).list_metadata(&one).await
+            .await
+            .err(),
     };
-    match listed.await.err()? {
+    match failure? {
         // Without a ClusterRole only single namespaces may be listed; that the kind exists is all that counts here.
         kube::Error::Api(status) if status.is_forbidden() => None,
-        kube::Error::Api(status) if status.is_not_found() => Some(Report::new(
+        // The 404 of a missing CRD is plain text, which `is_not_found` does not recognise.
+        kube::Error::Api(status) if status.code == 404 => Some(Report::new(
             &kubernetes::CRD_MISSING,
-            "waiting for the CRDs timclusters, timrepartitions and timbackups of timcluster.io to be installed",
+            "waiting for the CRDs timclusters.timcluster.io and timrepartitions.timcluster.io to be installed",
         )),
         error => Some(Report::new(&kubernetes::API_UNREACHABLE, format!("{error}"))),
     }

@@ -94,8 +94,11 @@ pub(crate) async fn backups(context: &Context, cluster: &TimCluster) -> Result<V
         return Ok(Vec::new());
     }
     let api = Api::<TimBackup>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-    let all = api.list(&ListParams::default()).await;
-    let mut own = all.map_err(Failure::api("list timbackups"))?.items;
+    let mut own = match api.list(&ListParams::default()).await {
+        // The rest of the cluster is still managed. Creating the next scheduled backup reports the cause.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Vec::new(),
+        all => all.map_err(Failure::api("list timbackups"))?.items,
+    };
     own.retain(|backup| backup.spec.cluster_ref.name == cluster.name_any());
     for backup in &mut own {
         backup.metadata.managed_fields = None;

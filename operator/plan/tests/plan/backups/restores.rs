@@ -18,7 +18,12 @@ fn s3(bucket: &str) -> Value {
 }
 
 fn restoring() -> Model {
-    Model::new(json!({"restore": {"backupName": "monday", "s3": s3("old")}, "backup": {"s3": s3("new")}}))
+    let databases = Model::chat().cluster.spec.databases;
+    let layout = json!([{"from": 0, "database": "d0"}, {"from": 524_288, "database": "d1"}]);
+    let restore = json!({"backupName": "monday", "s3": s3("old")});
+    Model::new(
+        json!({"databases": databases, "partitioning": {"layout": layout}, "restore": restore, "backup": {"s3": s3("new")}}),
+    )
 }
 
 fn pod(cluster: &TimCluster) -> Value {
