@@ -49,6 +49,247 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
+  name: timbackups.timcluster.io
+spec:
+  group: timcluster.io
+  names:
+    categories:
+    - tim
+    kind: TimBackup
+    plural: timbackups
+    shortNames:
+    - timb
+    singular: timbackup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - description: Current phase of the backup.
+      jsonPath: .status.phase
+      name: Phase
+      type: string
+    - description: Name of the backup in the bucket.
+      jsonPath: .status.backupName
+      name: Backup
+      type: string
+    - description: Storage key that a restore needs.
+      jsonPath: .status.storageKey.id
+      name: Key
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - description: Reason for the current phase.
+      jsonPath: .status.phaseReason
+      name: Reason
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: One backup of a TimCluster. Deleting this object leaves the backup
+          in the bucket. Skipped by `tim up`.
+        properties:
+          spec:
+            description: One backup of a TimCluster. Deleting this object leaves the
+              backup in the bucket.
+            properties:
+              clusterRef:
+                description: TimCluster to back up, in the same namespace. Its `spec.backup`
+                  names the bucket. Immutable.
+                properties:
+                  name:
+                    description: Name of the TimCluster.
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+              deleteData:
+                default: false
+                description: Stops the backup, deletes it from the bucket and then
+                  deletes this object. Retention sets this field. Cannot be undone.
+                type: boolean
+            required:
+            - clusterRef
+            type: object
+            x-kubernetes-validations:
+            - message: 'TIM-C104 clusterRef cannot be changed. try: create another
+                TimBackup'
+              rule: self.clusterRef == oldSelf.clusterRef
+            - message: 'TIM-C104 deleteData cannot be undone. try: create another
+                TimBackup'
+              rule: '!oldSelf.deleteData || self.deleteData'
+          status:
+            description: Observed state of the backup.
+            properties:
+              attempts:
+                default: 0
+                description: Number of attempts started. Each starts from the beginning.
+                format: int32
+                type: integer
+              backupName:
+                description: Name of the backup in the bucket, for `spec.restore.backupName`.
+                maxLength: 253
+                type: string
+              completionTime:
+                description: Time at which the backup completed or failed.
+                format: date-time
+                type: string
+              conditions:
+                description: 'Standard Kubernetes status conditions: `Complete`, `Failed`
+                  and `Waiting`. Only the one that is true is listed.'
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition. Producers
+                        of specific condition types may define expected values and
+                        meanings for this field, and whether the values are considered
+                        a guaranteed API. The value should be a CamelCase string.
+                        This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              location:
+                description: '`s3://BUCKET/PREFIX/NAME`. Set once complete.'
+                maxLength: 1100
+                type: string
+              node:
+                description: Node that runs the current attempt, or that completed
+                  the backup.
+                maxLength: 63
+                type: string
+              observedGeneration:
+                description: Spec generation that this status reflects.
+                format: int64
+                type: integer
+              phase:
+                default: Pending
+                description: Current phase of the backup.
+                enum:
+                - Pending
+                - Running
+                - Completed
+                - Failed
+                - Deleting
+                type: string
+              phaseReason:
+                description: Cause of a delay or failure, and its remedy.
+                maxLength: 512
+                type: string
+              pointInTime:
+                description: The point in time that the backup contains. Set once
+                  complete.
+                format: date-time
+                type: string
+              progress:
+                description: Amount of data written.
+                properties:
+                  attachments:
+                    description: Number of attachments.
+                    format: int64
+                    type: integer
+                  bytes:
+                    description: Size in bytes.
+                    format: int64
+                    type: integer
+                  missingAttachments:
+                    description: Number of attachments that were deleted before they
+                      could be copied.
+                    format: int64
+                    type: integer
+                  rows:
+                    description: Number of database rows.
+                    format: int64
+                    type: integer
+                  updatedAt:
+                    description: Time of the last change to the counters, which are
+                      refreshed at most every 10 seconds.
+                    format: date-time
+                    type: string
+                required:
+                - attachments
+                - bytes
+                - missingAttachments
+                - rows
+                - updatedAt
+                type: object
+              storageKey:
+                description: Storage key that a restore needs. The backup does not
+                  contain it. Set once complete.
+                properties:
+                  id:
+                    description: Newest key that the backup needs, as GENERATION-HASH.
+                      Later versions of the Secret also contain it.
+                    maxLength: 128
+                    type: string
+                  secretName:
+                    description: Secret that held the key when the backup completed.
+                    maxLength: 253
+                    type: string
+                required:
+                - id
+                - secretName
+                type: object
+            type: object
+        required:
+        - spec
+        title: TimBackup
+        type: object
+        x-kubernetes-validations:
+        - message: TIM-C106 metadata.name must have at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Source: tim-operator/templates/crds.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
   name: timclusters.timcluster.io
 spec:
   group: timcluster.io
@@ -114,10 +355,19 @@ spec:
                         description: Name of an existing bucket.
                         maxLength: 255
                         minLength: 1
+                        pattern: ^[^/]*$
+                        type: string
+                      credentials:
+                        description: Source of the credentials for a bucket.
+                        enum:
+                        - Static
+                        - WebIdentity
+                        - Container
+                        - Instance
                         type: string
                       credentialsSecretRef:
-                        description: Secret that contains the access keys. Nodes reload
-                          its content without a restart.
+                        description: Secret that contains the access keys, for Static
+                          credentials. Nodes reload its content without a restart.
                         properties:
                           accessKeyIdKey:
                             default: AWS_ACCESS_KEY_ID
@@ -145,6 +395,7 @@ spec:
                         description: '`https://` or `http://` URL of an S3-compatible
                           server. Omit it for AWS.'
                         maxLength: 300
+                        pattern: ^(https?://.+)?$
                         type: string
                       prefix:
                         description: Prefix of all object names.
@@ -154,10 +405,128 @@ spec:
                         description: Region of the bucket. If omitted, `us-east-1`.
                         maxLength: 63
                         type: string
+                      virtualHostedStyle:
+                        description: Addresses the bucket as `BUCKET.HOST` instead
+                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        type: boolean
                     required:
                     - bucket
-                    - credentialsSecretRef
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 s3: credentialsSecretRef is required with
+                        Static credentials, and not allowed with the others'
+                      rule: has(self.credentialsSecretRef) == (!has(self.credentials)
+                        || self.credentials == 'Static')
+                type: object
+              backup:
+                description: Destination, schedule and retention of backups. Skipped
+                  by `tim up`.
+                properties:
+                  retention:
+                    description: Deletes old scheduled backups. If omitted, every
+                      completed backup is kept.
+                    properties:
+                      keepDays:
+                        description: Also keeps every backup that is younger than
+                          this many days.
+                        maximum: 3650
+                        minimum: 1
+                        type: integer
+                      keepLast:
+                        description: Keeps this many of the newest backups, whatever
+                          their age.
+                        maximum: 1000
+                        minimum: 1
+                        type: integer
+                    required:
+                    - keepLast
+                    type: object
+                  s3:
+                    description: Bucket that receives the backups. A change triggers
+                      a rolling restart and leaves existing backups where they are.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[^/]*$
+                        type: string
+                      credentials:
+                        description: Source of the credentials for a bucket.
+                        enum:
+                        - Static
+                        - WebIdentity
+                        - Container
+                        - Instance
+                        type: string
+                      credentialsSecretRef:
+                        description: Secret that contains the access keys, for Static
+                          credentials. Nodes reload its content without a restart.
+                        properties:
+                          accessKeyIdKey:
+                            default: AWS_ACCESS_KEY_ID
+                            description: Key in the Secret that holds the access key
+                              ID.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          secretAccessKeyKey:
+                            default: AWS_SECRET_ACCESS_KEY
+                            description: Key in the Secret that holds the secret access
+                              key.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: '`https://` or `http://` URL of an S3-compatible
+                          server. Omit it for AWS.'
+                        maxLength: 300
+                        pattern: ^(https?://.+)?$
+                        type: string
+                      prefix:
+                        description: Prefix of all object names.
+                        maxLength: 512
+                        type: string
+                      region:
+                        description: Region of the bucket. If omitted, `us-east-1`.
+                        maxLength: 63
+                        type: string
+                      virtualHostedStyle:
+                        description: Addresses the bucket as `BUCKET.HOST` instead
+                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        type: boolean
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 s3: credentialsSecretRef is required with
+                        Static credentials, and not allowed with the others'
+                      rule: has(self.credentialsSecretRef) == (!has(self.credentials)
+                        || self.credentials == 'Static')
+                  schedule:
+                    description: |-
+                      Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken
+                      only on request.
+                    maxLength: 128
+                    pattern: ^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$
+                    type: string
+                  timeoutSeconds:
+                    default: 21600
+                    description: Seconds after its creation at which an unfinished
+                      TimBackup fails, and after which a scheduled backup is overdue.
+                    maximum: 604800
+                    minimum: 60
+                    type: integer
+                required:
+                - s3
                 type: object
               clusterId:
                 description: Identifies the cluster in databases, certificates and
@@ -166,6 +535,40 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
+              commonMetadata:
+                description: Labels and annotations for every generated object, including
+                  pods and volume claims. A change restarts no node.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations to add.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 annotations: a key must be a name of at most
+                        63 letters, digits, ''-'', ''_'' or ''.'', with an optional
+                        DNS prefix other than timcluster.io'
+                      rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                        && !k.startsWith('timcluster.io/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels to add.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 labels: a key must be a name of at most 63
+                        letters, digits, ''-'', ''_'' or ''.'', with an optional DNS
+                        prefix'
+                      rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'TIM-C102 labels: the operator sets timcluster.io/*
+                        and app.kubernetes.io/name, instance, component and managed-by'
+                      rule: self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))
+                type: object
               config:
                 description: Node configuration overrides.
                 properties:
@@ -506,6 +909,62 @@ spec:
                 - message: 'TIM-C104 federation.network cannot be changed: addresses
                     and messages are signed for it. try: a new TimCluster'
                   rule: self.network == oldSelf.network
+              httpRoute:
+                description: Creates a Gateway API HTTPRoute for the client Service.
+                  Ignored by `tim up`.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of the HTTPRoute.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 annotations: a key must be a name of at most
+                        63 letters, digits, ''-'', ''_'' or ''.'', with an optional
+                        DNS prefix other than timcluster.io'
+                      rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                        && !k.startsWith('timcluster.io/'))
+                  hostnames:
+                    description: Host names that clients connect to. If empty, those
+                      of the Gateway's listener.
+                    items:
+                      maxLength: 253
+                      pattern: ^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    maxItems: 16
+                    type: array
+                  parentRefs:
+                    description: Gateways to attach the route to.
+                    items:
+                      description: A Gateway, or one of its listeners.
+                      properties:
+                        name:
+                          description: Name of the Gateway.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace of the Gateway. Defaults to the cluster's.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        sectionName:
+                          description: Name of the Gateway's listener. If unset, all
+                            listeners that allow the route.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    maxItems: 8
+                    minItems: 1
+                    type: array
+                required:
+                - parentRefs
+                type: object
               image:
                 description: |-
                   Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
@@ -513,6 +972,60 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              imagePullSecrets:
+                description: Secrets with credentials for the registries of the pods'
+                  images. A change triggers a rolling restart.
+                items:
+                  description: A Secret with the credentials for an image registry.
+                  properties:
+                    name:
+                      description: Name of the Secret.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+              ingress:
+                description: Creates an Ingress for the client Service. Ignored by
+                  `tim up`.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of the Ingress, for example for cert-manager
+                      or the controller's timeouts.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 annotations: a key must be a name of at most
+                        63 letters, digits, ''-'', ''_'' or ''.'', with an optional
+                        DNS prefix other than timcluster.io'
+                      rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                        && !k.startsWith('timcluster.io/'))
+                  host:
+                    description: Host name that clients connect to.
+                    maxLength: 253
+                    pattern: ^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  ingressClassName:
+                    description: Name of the IngressClass. If unset, the default class
+                      is used.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  tlsSecretName:
+                    description: TLS Secret with which the ingress controller terminates
+                      TLS. If unset, the Ingress has no `tls` section.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - host
+                type: object
               listeners:
                 default:
                 - name: client
@@ -568,6 +1081,57 @@ spec:
                             a load balancer.
                           maxProperties: 32
                           type: object
+                        externalTrafficPolicy:
+                          description: Routing of external traffic.
+                          enum:
+                          - Cluster
+                          - Local
+                          type: string
+                        ipFamilyPolicy:
+                          description: IP families of a Service.
+                          enum:
+                          - SingleStack
+                          - PreferDualStack
+                          - RequireDualStack
+                          type: string
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                            type: string
+                          description: Service labels.
+                          maxProperties: 32
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'TIM-C102 labels: a key must be a name of at
+                              most 63 letters, digits, ''-'', ''_'' or ''.'', with
+                              an optional DNS prefix'
+                            rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                          - message: 'TIM-C102 labels: the operator sets timcluster.io/*
+                              and app.kubernetes.io/name, instance, component and
+                              managed-by'
+                            rule: self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))
+                        loadBalancerClass:
+                          description: Load balancer implementation. Kubernetes does
+                            not allow changing it while the type is LoadBalancer.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        loadBalancerSourceRanges:
+                          description: CIDR ranges from which the load balancer accepts
+                            connections. If empty, all.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-fA-F.:]+/[0-9]{1,3}$
+                            type: string
+                          maxItems: 64
+                          type: array
+                        nodePort:
+                          description: Port on every Kubernetes node. If unset, Kubernetes
+                            allocates one.
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
                         type:
                           default: ClusterIP
                           description: Type of the Service.
@@ -577,6 +1141,15 @@ spec:
                           - LoadBalancer
                           type: string
                       type: object
+                      x-kubernetes-validations:
+                      - message: 'TIM-C102 service: externalTrafficPolicy and nodePort
+                          require type NodePort or LoadBalancer'
+                        rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
+                          && !has(self.nodePort)
+                      - message: 'TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges
+                          require type LoadBalancer'
+                        rule: self.type == 'LoadBalancer' || !has(self.loadBalancerClass)
+                          && !has(self.loadBalancerSourceRanges)
                     tls:
                       default: false
                       description: |-
@@ -770,27 +1343,67 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
-                          description: IntOrString is a type that can hold an int32
-                            or a string.  When used in JSON or YAML marshalling and
-                            unmarshalling, it produces or consumes the inner type.  This
-                            allows you to have, for example, a JSON field that can
-                            accept a name or number.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: Resource limits.
                         maxProperties: 8
                         type: object
+                        x-kubernetes-validations:
+                        - message: 'TIM-C102 pod.resources: a resource must be cpu,
+                            memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME'
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                       requests:
                         additionalProperties:
-                          description: IntOrString is a type that can hold an int32
-                            or a string.  When used in JSON or YAML marshalling and
-                            unmarshalling, it produces or consumes the inner type.  This
-                            allows you to have, for example, a JSON field that can
-                            accept a name or number.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: Resource requests.
                         maxProperties: 8
                         type: object
+                        x-kubernetes-validations:
+                        - message: 'TIM-C102 pod.resources: a resource must be cpu,
+                            memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME'
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 pod.resources: requests.cpu must not exceed
+                        limits.cpu'
+                      rule: '!has(self.requests) || !has(self.limits) || !(''cpu''
+                        in self.requests) || !(''cpu'' in self.limits) || (string(self.requests[''cpu''])
+                        == self.requests[''cpu''] ? quantity(self.requests[''cpu''])
+                        : quantity(''0'').add(self.requests[''cpu''])).compareTo((string(self.limits[''cpu''])
+                        == self.limits[''cpu''] ? quantity(self.limits[''cpu'']) :
+                        quantity(''0'').add(self.limits[''cpu'']))) <= 0'
+                    - message: 'TIM-C102 pod.resources: requests.memory must not exceed
+                        limits.memory'
+                      rule: '!has(self.requests) || !has(self.limits) || !(''memory''
+                        in self.requests) || !(''memory'' in self.limits) || (string(self.requests[''memory''])
+                        == self.requests[''memory''] ? quantity(self.requests[''memory''])
+                        : quantity(''0'').add(self.requests[''memory''])).compareTo((string(self.limits[''memory''])
+                        == self.limits[''memory''] ? quantity(self.limits[''memory''])
+                        : quantity(''0'').add(self.limits[''memory'']))) <= 0'
+                    - message: 'TIM-C102 pod.resources: requests.ephemeral-storage
+                        must not exceed limits.ephemeral-storage'
+                      rule: '!has(self.requests) || !has(self.limits) || !(''ephemeral-storage''
+                        in self.requests) || !(''ephemeral-storage'' in self.limits)
+                        || (string(self.requests[''ephemeral-storage'']) == self.requests[''ephemeral-storage'']
+                        ? quantity(self.requests[''ephemeral-storage'']) : quantity(''0'').add(self.requests[''ephemeral-storage''])).compareTo((string(self.limits[''ephemeral-storage''])
+                        == self.limits[''ephemeral-storage''] ? quantity(self.limits[''ephemeral-storage''])
+                        : quantity(''0'').add(self.limits[''ephemeral-storage''])))
+                        <= 0'
+                  serviceAccountAnnotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of the nodes' ServiceAccount, for example
+                      a cloud role for workload identity.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 annotations: a key must be a name of at most
+                        63 letters, digits, ''-'', ''_'' or ''.'', with an optional
+                        DNS prefix other than timcluster.io'
+                      rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                        && !k.startsWith('timcluster.io/'))
                   terminationGracePeriodSeconds:
                     default: 360
                     description: Seconds that Kubernetes gives a node to drain and
@@ -837,6 +1450,157 @@ spec:
                 format: int32
                 maximum: 1000
                 type: integer
+              restore:
+                description: |-
+                  Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.
+                  Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
+                properties:
+                  backupName:
+                    description: Name of the backup under the bucket's prefix, as
+                      in `status.backupName` of its TimBackup.
+                    maxLength: 253
+                    pattern: ^[-A-Za-z0-9_][-A-Za-z0-9_.]*$
+                    type: string
+                  s3:
+                    description: Bucket that holds the backup. Read access is enough.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[^/]*$
+                        type: string
+                      credentials:
+                        description: Source of the credentials for a bucket.
+                        enum:
+                        - Static
+                        - WebIdentity
+                        - Container
+                        - Instance
+                        type: string
+                      credentialsSecretRef:
+                        description: Secret that contains the access keys, for Static
+                          credentials. Nodes reload its content without a restart.
+                        properties:
+                          accessKeyIdKey:
+                            default: AWS_ACCESS_KEY_ID
+                            description: Key in the Secret that holds the access key
+                              ID.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          secretAccessKeyKey:
+                            default: AWS_SECRET_ACCESS_KEY
+                            description: Key in the Secret that holds the secret access
+                              key.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: '`https://` or `http://` URL of an S3-compatible
+                          server. Omit it for AWS.'
+                        maxLength: 300
+                        pattern: ^(https?://.+)?$
+                        type: string
+                      prefix:
+                        description: Prefix of all object names.
+                        maxLength: 512
+                        type: string
+                      region:
+                        description: Region of the bucket. If omitted, `us-east-1`.
+                        maxLength: 63
+                        type: string
+                      virtualHostedStyle:
+                        description: Addresses the bucket as `BUCKET.HOST` instead
+                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        type: boolean
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 s3: credentialsSecretRef is required with
+                        Static credentials, and not allowed with the others'
+                      rule: has(self.credentialsSecretRef) == (!has(self.credentials)
+                        || self.credentials == 'Static')
+                required:
+                - backupName
+                - s3
+                type: object
+              rollout:
+                description: The pace of rolling updates. By default, each node follows
+                  as soon as the previous one is ready.
+                properties:
+                  canary:
+                    description: Observes the first updated node before the update
+                      continues.
+                    properties:
+                      maxErrorPercent:
+                        default: 1
+                        description: Highest share of the cluster's messages that
+                          may fail with a server error during the soak time.
+                        maximum: 100
+                        minimum: 0
+                        type: integer
+                      soakSeconds:
+                        default: 300
+                        description: Seconds for which the node must stay ready.
+                        maximum: 604800
+                        minimum: 1
+                        type: integer
+                    type: object
+                  maintenanceWindows:
+                    description: Periods in which a drain for an update may begin.
+                      If empty, at any time.
+                    items:
+                      description: A recurring period, in UTC.
+                      properties:
+                        days:
+                          description: Days on which the window opens, in UTC. If
+                            empty, every day.
+                          items:
+                            description: A day of the week.
+                            enum:
+                            - Monday
+                            - Tuesday
+                            - Wednesday
+                            - Thursday
+                            - Friday
+                            - Saturday
+                            - Sunday
+                            type: string
+                          maxItems: 7
+                          type: array
+                        durationMinutes:
+                          description: Length of the window, in minutes.
+                          maximum: 10080
+                          minimum: 1
+                          type: integer
+                        start:
+                          description: Opening time in UTC, as HH:MM.
+                          maxLength: 5
+                          pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                          type: string
+                      required:
+                      - durationMinutes
+                      - start
+                      type: object
+                    maxItems: 16
+                    type: array
+                  pauseSeconds:
+                    description: Seconds between an updated node becoming ready and
+                      the drain of the next.
+                    maximum: 86400
+                    minimum: 0
+                    type: integer
+                type: object
               storage:
                 default:
                   retain:
@@ -878,16 +1642,35 @@ spec:
                     pattern: ^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                     type: string
                   storageClassName:
-                    description: StorageClass of the volume. Immutable. If unset,
-                      the default class is used.
+                    description: StorageClass of new volumes. If unset, the default
+                      class is used. `kubectl tim replace` moves a node to it.
                     maxLength: 253
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C104 storage.storageClassName cannot be changed, added
-                    or removed: existing volumes keep their class'
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName)
-                    && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                - message: 'TIM-C104 storage.storageClassName cannot be removed. try:
+                    the name of the default class'
+                  rule: has(self.storageClassName) || !has(oldSelf.storageClassName)
+              storageKeySecretRef:
+                description: |-
+                  Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset, the
+                  operator generates the Secret NAME-storage. A change triggers a rolling restart and must not change the key.
+                properties:
+                  key:
+                    default: storage.key
+                    description: Key in the Secret. Its value has one line per generation,
+                      each with 32 bytes in base64.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  name:
+                    description: Name of the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
               telemetry:
                 description: Export of traces, metrics and logs.
                 properties:
@@ -926,6 +1709,11 @@ spec:
                 and certificates are bound to it. try: a new TimCluster'
               rule: has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId)
                 || self.clusterId == oldSelf.clusterId)
+            - message: 'TIM-C104 storage.storageClassName cannot be changed without
+                databases: the volume holds the SQLite database and is never replaced'
+              rule: has(self.databases) && size(self.databases) > 0 || !has(self.storage.storageClassName)
+                || has(oldSelf.storage.storageClassName) && self.storage.storageClassName
+                == oldSelf.storage.storageClassName
             - message: 'TIM-C108 partitioning.layout: every range must name one of
                 spec.databases'
               rule: '!has(self.partitioning) || !has(self.partitioning.layout) ||
@@ -952,6 +1740,31 @@ spec:
                 description: Number of ready nodes that are not draining.
                 format: int32
                 type: integer
+              backup:
+                description: The latest completed backup, and the schedule.
+                properties:
+                  dueSince:
+                    description: Time since which a scheduled backup has been due
+                      and none has completed.
+                    format: date-time
+                    type: string
+                  lastScheduleTime:
+                    description: Latest scheduled time for which a TimBackup was created.
+                    format: date-time
+                    type: string
+                  lastSuccessfulBackup:
+                    description: Name in the bucket of the newest completed backup.
+                    maxLength: 253
+                    type: string
+                  lastSuccessfulTime:
+                    description: The point in time that this backup contains.
+                    format: date-time
+                    type: string
+                  nextScheduleTime:
+                    description: Next scheduled time.
+                    format: date-time
+                    type: string
+                type: object
               certificates:
                 description: Expiry and renewal of node certificates.
                 properties:
@@ -1262,6 +2075,79 @@ spec:
                 description: Current number of nodes.
                 format: int32
                 type: integer
+              restoredFrom:
+                description: Name of the backup that the cluster started from. Set
+                  once `spec.restore` is complete.
+                maxLength: 253
+                type: string
+              rollout:
+                description: Progress of a rolling update that `spec.rollout` paces.
+                properties:
+                  canary:
+                    description: The canary, once it has been ready.
+                    properties:
+                      baseline:
+                        description: The nodes' message counters at the start.
+                        properties:
+                          failed:
+                            description: Messages that failed with a server error.
+                            format: int64
+                            type: integer
+                          processes:
+                            description: Identifies the processes that counted.
+                            maxLength: 64
+                            type: string
+                          stored:
+                            description: Messages that were stored.
+                            format: int64
+                            type: integer
+                        required:
+                        - failed
+                        - processes
+                        - stored
+                        type: object
+                      failure:
+                        description: Why the canary has failed.
+                        maxLength: 200
+                        type: string
+                      node:
+                        description: Name of the node.
+                        maxLength: 63
+                        type: string
+                      passed:
+                        default: false
+                        description: Whether the soak time has ended without a failure.
+                        type: boolean
+                      process:
+                        description: Identifies the node's process, to detect a restart.
+                        maxLength: 64
+                        type: string
+                      startedAt:
+                        description: Start of the soak time.
+                        format: date-time
+                        type: string
+                    required:
+                    - node
+                    - process
+                    - startedAt
+                    type: object
+                  readyAt:
+                    description: Time when all of them were first ready. The pause
+                      starts here.
+                    format: date-time
+                    type: string
+                  revision:
+                    description: Revision that is being rolled out.
+                    maxLength: 64
+                    type: string
+                  updatedNodes:
+                    default: 0
+                    description: Number of nodes at that revision.
+                    minimum: 0
+                    type: integer
+                required:
+                - revision
+                type: object
               selector:
                 description: Pod label selector for the scale subresource.
                 maxLength: 512
@@ -1327,6 +2213,26 @@ spec:
                   node is updated.
                 maxLength: 256
                 type: string
+              waits:
+                description: What the operator is waiting for, with deadlines.
+                items:
+                  description: Something that the operator is waiting for.
+                  properties:
+                    deadline:
+                      description: Time after which the Stalled condition reports
+                        the wait.
+                      format: date-time
+                      type: string
+                    reason:
+                      description: What has not happened yet.
+                      maxLength: 200
+                      type: string
+                  required:
+                  - deadline
+                  - reason
+                  type: object
+                maxItems: 16
+                type: array
             type: object
         required:
         - spec
@@ -1345,6 +2251,16 @@ spec:
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
             >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize))
             >= 0
+        - fieldPath: .spec.restore
+          message: 'TIM-C104 restore applies only to a new cluster. try: a new TimCluster
+            with empty databases'
+          rule: '!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName
+            == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))'
+        - fieldPath: .spec.restore
+          message: 'TIM-C104 restore cannot be removed before it is complete, or the
+            cluster would start empty. try: correct it, or delete the TimCluster'
+          rule: has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status)
+            && has(oldSelf.status.restoredFrom)
         - fieldPath: .spec.dataCenter
           message: 'TIM-C104 dataCenter cannot be removed once nodes have run with
             it. try: retire the other members'
@@ -1834,7 +2750,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [timcluster.io]
-  resources: [timclusters, timclusters/scale, timclusters/status, timrepartitions, timrepartitions/status]
+  resources: [timclusters, timclusters/scale, timclusters/status, timrepartitions, timrepartitions/status, timbackups, timbackups/status]
   verbs: [get, list, watch]
 ---
 # Source: tim-operator/templates/aggregated-roles.yaml
@@ -1852,7 +2768,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [timcluster.io]
-  resources: [timclusters, timrepartitions]
+  resources: [timclusters, timrepartitions, timbackups]
   verbs: [create, update, patch, delete, deletecollection]
 - apiGroups: [timcluster.io]
   resources: [timclusters/scale]
@@ -1884,6 +2800,7 @@ rules:
   - timcluster.io
   resources:
   - timrepartitions
+  - timbackups
   verbs:
   - list
   - watch
@@ -1895,6 +2812,7 @@ rules:
   resources:
   - timclusters/status
   - timrepartitions/status
+  - timbackups/status
   verbs:
   - patch
 - apiGroups:
@@ -1931,6 +2849,7 @@ rules:
   - list
   - watch
   - patch
+  - delete
 - apiGroups:
   - ""
   resources:
@@ -1969,10 +2888,20 @@ rules:
   - networking.k8s.io
   resources:
   - networkpolicies
+  - ingresses
   verbs:
   - get
   - list
   - watch
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes
+  verbs:
+  - get
   - create
   - patch
   - delete
