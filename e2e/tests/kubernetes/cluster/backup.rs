@@ -103,6 +103,9 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
         "partitioning": {"layout": [{"from": 0, "database": "d0"}, {"from": 524_288, "database": "d1"}]},
         "config": {"inline": {"sessions": {"per_account_max": 10}}},
         "backup": {"s3": s3},
+        // Kubernetes looks at a terminating namespace again only after half of its pods' longest grace period.
+        "drain": {"timeoutSeconds": 10},
+        "pod": {"terminationGracePeriodSeconds": 40},
     });
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_serving(2).await?;
