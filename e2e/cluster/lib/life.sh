@@ -37,8 +37,10 @@ require_all_running() {
 
 # Ending the namespace's process 1 ends them all: kubelets, containers, whatever a test has started inside.
 stop_processes() {
-  local pid
+  local pid wrapper
   pid=$(init_pid) || return 0
+  # nsenter suspends itself when a test suspends its child, and the namespace cannot end until it has reaped that child.
+  for wrapper in $(pgrep --runstates T --full "^nsenter --target $pid "); do kill -CONT "$wrapper"; done
   kill -9 "$pid"
   while [ -e "/proc/$pid" ]; do sleep 0.05; done
 }
