@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 50] = [
+const CALLS: [&[&str]; 52] = [
     &[],
     &["--help"],
     &["--version"],
@@ -90,6 +90,8 @@ const CALLS: [&[&str]; 50] = [
     &["logs"],
     &["replace", "chat-1"],
     &["report"],
+    &["backup", "verify", "missing"],
+    &["restore", "missing", "chat.yaml"],
     &["down", "--all"],
     &["secret", "datacenters"],
     &["secret", "datacenters", "--cluster", "chat"],
