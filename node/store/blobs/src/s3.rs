@@ -2,8 +2,6 @@
 
 mod credentials;
 mod http;
-#[cfg(test)]
-mod tests;
 
 use crate::Error;
 use http::Transport;
@@ -51,3 +49,6 @@ fn client_with(config: &tim_config::S3, variables: Variables<'_>) -> Result<Amaz
     }
     Ok(builder.build()?)
 }
+
+#[cfg(test)]
+mod tests;
