@@ -180,3 +180,17 @@ fn a_cluster_is_not_ready_without_a_leader() {
         "False waiting for a control group leader"
     );
 }
+
+#[test]
+fn an_update_does_not_wait_for_a_lost_node_that_is_scaled_away() {
+    let mut model = started(Model::chat());
+    model.nodes[2].terminating = true;
+    model.edit(|spec| {
+        spec.replicas = 2;
+        spec.image = Some("tim:2".into());
+    });
+    lose_machine(&mut model, 2);
+    model.run(20);
+    assert!(model.nodes[..2].iter().all(|node| node.image == "tim:2"));
+    assert_eq!(model.workload.map(|workload| workload.replicas), Some(2));
+}

@@ -482,7 +482,10 @@ impl Model {
             "{} goes though the group counts on it",
             name(ordinal)
         );
-        self.check_nobody_else_is_away(&node.uid);
+        // A lost node is not away on purpose, so its ordinal may go while another node is drained.
+        if !(node.lost && node.terminating) {
+            self.check_nobody_else_is_away(&node.uid);
+        }
     }
 
     fn drain(&mut self, uid: &str, leave: bool) {
