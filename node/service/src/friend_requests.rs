@@ -1,7 +1,6 @@
 //! The limit on an account's open friend requests.
 
 use crate::error::{Error, Limit};
-use crate::service::Service;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
@@ -10,6 +9,7 @@ use std::time::Duration;
 use tim_core::conversation::{Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
 
 /// The most accounts whose open requests are cached.
@@ -33,21 +33,22 @@ impl Default for OpenRequests {
     }
 }
 
-impl Service {
+impl OpenRequests {
     /// Checks that `addressee` has room for a friend request of `sender`. A blocked sender gets the same result as any other.
-    pub(crate) async fn limit_friend_requests(
+    pub(crate) async fn admit(
         &self,
+        runtime: &Runtime,
         sender: &AccountId,
         addressee: &AccountId,
     ) -> Result<(), Error> {
-        let databases = &self.runtime.databases;
+        let databases = &runtime.databases;
         let conversation = placement::direct_conversation(sender, addressee);
         let relations = databases.conversation_state(&conversation).await?.relations;
         let is_acceptance = relations.get(Side::of(addressee, sender)) == Relation::Added;
         if is_acceptance || sender == addressee {
             return Ok(());
         }
-        let OpenRequests { hasher, senders } = &self.open_requests;
+        let Self { hasher, senders } = self;
         let open = if let Some(open) = senders.get(addressee) {
             open
         } else {
@@ -58,14 +59,14 @@ impl Service {
         };
         let (key, value) = (
             "limits.friend_requests_max",
-            self.runtime.config.limits.friend_requests_max,
+            runtime.config.limits.friend_requests_max,
         );
         let (mut open, sender) = (open.lock(), hasher.hash_one(sender));
         if open.len() < value as usize || open.contains(&sender) {
             open.insert(sender);
             return Ok(());
         }
-        self.runtime.metrics.limit_reached(key);
+        runtime.metrics.limit_reached(key);
         Err(Error::TooManyFriendRequests(Limit { key, value }))
     }
 }

@@ -17,7 +17,7 @@ mod content;
 mod draft;
 mod edit;
 mod error;
-pub mod friend_requests;
+mod friend_requests;
 pub mod history;
 mod listing;
 mod messaging;

@@ -56,7 +56,7 @@ impl Service {
                 peer,
                 operation: Operation::AddFriend,
                 ..
-            } => return Box::pin(self.limit_friend_requests(&from.account, peer)).await,
+            } => return Box::pin(self.open_requests.admit(&self.runtime, &from.account, peer)).await,
             Command::CreateRoom { .. } => (&from.account, None),
             Command::Membership {
                 room,

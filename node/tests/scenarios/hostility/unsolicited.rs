@@ -95,8 +95,10 @@ async fn open_friend_requests_are_limited_per_addressee() {
     people.at("eve").notice(ADD_ROSTER).await;
     // First from the node's cache, then from a new count.
     for _ in 0..2 {
-        let request = ("bob", ADD_ROSTER, &*eve, None);
-        exceeds(&mut people, request, (4111, "friend_requests_max")).await;
+        people.ask("bob", ADD_ROSTER, &eve, None).await;
+        let error = people.at("bob").ack(Command::Business).await.error.unwrap();
+        assert_eq!(error.code, Some(4111), "{error:?}");
+        assert!(error.info.unwrap().contains("friend_requests_max"));
         people.cluster.advance(Duration::from_secs(61)).await;
     }
     people.done("eve", REMOVE_ROSTER, &alice, None).await;
