@@ -72,7 +72,7 @@ pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use grant::Grant;
 pub use history::HistoryQuery;
 pub use host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
-pub use inbox::{InboxDetails, InboxQuery};
+pub use inbox::{InboxDetails, InboxKey, InboxList, InboxQuery};
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};
 pub use member_state::{MAX_RECEIPTS, MemberStateId, MemberStateOutcome, ReceiptPage};

@@ -82,8 +82,10 @@ impl Token {
     /// Compares the token with the whole list, and drops the removed conversations from it.
     pub fn reconcile(&mut self, items: &[Item]) -> Changes {
         let mut pending: Vec<usize> = (0..items.len()).collect();
-        pending.sort_unstable_by_key(|index| items[*index].order());
-        pending.truncate(MAX_CONVERSATIONS);
+        if pending.len() > MAX_CONVERSATIONS {
+            pending.select_nth_unstable_by_key(MAX_CONVERSATIONS, |index| items[*index].order());
+            pending.truncate(MAX_CONVERSATIONS);
+        }
         let mut removed = std::mem::take(&mut self.0);
         pending.retain(|index| {
             let Item { key, fingerprint, .. } = items[*index];
@@ -91,6 +93,7 @@ impl Token {
             self.0.extend(known.map(|known| (key, known)));
             known != Some(fingerprint)
         });
+        pending.sort_unstable_by_key(|index| items[*index].order());
         Changes {
             removed: removed.into_keys().collect(),
             pending,

@@ -2,27 +2,81 @@
 
 use super::Databases;
 use futures::future::try_join_all;
-use std::collections::HashMap;
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch};
+use tim_core::id::{AccountId, DatabaseName, Epoch};
 use tim_core::inbox::Summary;
-use tim_store::{Admitted, Database, InboxDetails, InboxQuery, StoreError};
+use tim_store::{Admitted, Database, InboxDetails, InboxKey, InboxList, InboxQuery, StoreError};
 
 /// Conversations per statement.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 2_500;
+/// Connections per database for a list that needs several statements. More would leave too few for commits.
+const CONNECTIONS_MAX: usize = 2;
+/// Conversations in all cached lists, which then take about 30 MB.
+const CACHED_CONVERSATIONS_MAX: u64 = 200_000;
+/// The fixed size of a cached list, counted in conversations.
+const LIST_OVERHEAD: usize = 4;
+/// A list that is not used for this long is evicted.
+const CACHE_IDLE: Duration = Duration::from_secs(600);
+
+/// The decrypted lists of recent accounts. They need no invalidation, because the database confirms each use.
+pub(super) struct ListCache(Cache<AccountId, Arc<InboxList>>);
+
+impl Default for ListCache {
+    fn default() -> Self {
+        let weight = |_: &AccountId, list: &Arc<InboxList>| {
+            u32::try_from(list.conversations().len() + LIST_OVERHEAD).unwrap_or(u32::MAX)
+        };
+        let cache = Cache::builder()
+            .max_capacity(CACHED_CONVERSATIONS_MAX)
+            .weigher(weight)
+            // The default policy would reject a long list in favour of many short ones.
+            .eviction_policy(EvictionPolicy::lru())
+            .time_to_idle(CACHE_IDLE);
+        Self(cache.build())
+    }
+}
+
+impl fmt::Debug for ListCache {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "ListCache({} accounts)", self.0.entry_count())
+    }
+}
 
 impl Databases {
-    /// See [`Database::inbox_summaries`].
+    /// Returns an account's current conversations. See [`Database::inbox_list`].
+    #[crate::boxed]
+    pub async fn inbox_list(&self, account: &AccountId) -> Result<Arc<InboxList>, Report> {
+        let cached = self.lists.0.get(account);
+        let known = cached.as_ref();
+        let list = self
+            .at(account.as_bytes(), false, |database, epoch| async move {
+                database.inbox_list(epoch, account, known).await
+            })
+            .await?;
+        if !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
+            self.lists.0.insert(account.clone(), Arc::clone(&list));
+        }
+        Ok(list)
+    }
+
+    /// Returns a summary for each of [`InboxList::conversations`]. See [`Database::inbox_summaries`].
     #[crate::boxed]
     pub async fn inbox_summaries(
         &self,
         account: &AccountId,
-        conversations: &[ConversationId],
+        list: &InboxList,
     ) -> Result<Vec<Option<Summary>>, Report> {
+        let keys: Vec<InboxKey> = list.conversations().iter().map(|(key, _)| *key).collect();
         self.of_each_concurrently(
-            conversations,
-            |conversation| &conversation.0[..],
+            &keys,
+            |key| &key.conversation.0[..],
             |database, asked| async move { database.inbox_summaries(account, &asked).await },
         )
         .await
@@ -53,23 +107,35 @@ impl Databases {
     where
         F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
     {
-        let mut groups: HashMap<DatabaseName, (Vec<usize>, Vec<K>)> = HashMap::new();
-        for (index, key) in keys.iter().enumerate() {
-            let (indexes, keys) = groups.entry(self.place(bytes(key)).0).or_default();
-            indexes.push(index);
-            keys.push(key.clone());
-        }
+        let groups = self.by_database(keys, bytes);
         let mut reads = Vec::with_capacity(groups.len());
-        for (_, keys) in groups.values() {
-            reads.push(self.in_chunks(keys, CONVERSATIONS_PER_QUERY_MAX, bytes, &query));
+        for (_, keys) in &groups {
+            let share = keys
+                .len()
+                .div_ceil(CONNECTIONS_MAX)
+                .max(CONVERSATIONS_PER_QUERY_MAX);
+            for keys in keys.chunks(share) {
+                reads.push(self.in_chunks(keys, CONVERSATIONS_PER_QUERY_MAX, bytes, &query));
+            }
         }
         let found = try_join_all(reads).await?;
         let mut results: Vec<Option<T>> = keys.iter().map(|_| None).collect();
-        for ((indexes, _), found) in groups.values().zip(found) {
-            for (index, result) in indexes.iter().zip(found) {
-                results[*index] = Some(result);
-            }
+        let indexes = groups.iter().flat_map(|(indexes, _)| indexes);
+        for (index, result) in indexes.zip(found.into_iter().flatten()) {
+            results[*index] = Some(result);
         }
         Ok(results.into_iter().flatten().collect())
+    }
+
+    /// Returns the keys of each database, and their indexes.
+    fn by_database<K: Clone>(&self, keys: &[K], bytes: fn(&K) -> &[u8]) -> Vec<(Vec<usize>, Vec<K>)> {
+        let map = self.map.load();
+        let mut groups: BTreeMap<&DatabaseName, (Vec<usize>, Vec<K>)> = BTreeMap::new();
+        for (index, key) in keys.iter().enumerate() {
+            let (indexes, keys) = groups.entry(&map.range_of_id(bytes(key)).database).or_default();
+            indexes.push(index);
+            keys.push(key.clone());
+        }
+        groups.into_values().collect()
     }
 }

@@ -97,6 +97,7 @@ pub struct Databases {
     figures: KnownFigures,
     /// For lists of the members of large rooms.
     long_lists: Semaphore,
+    lists: inbox::ListCache,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
 }
 
@@ -147,6 +148,7 @@ impl Databases {
             board,
             figures: KnownFigures::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
+            lists: inbox::ListCache::default(),
             queues: parking_lot::RwLock::default(),
         }
     }

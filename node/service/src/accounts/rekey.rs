@@ -14,7 +14,7 @@ use tim_catalogue::protocol::ADDRESS_MOVING;
 use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeyGeneration;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
-use tim_core::id::{AccountId, ContentHash, ConversationId};
+use tim_core::id::{AccountId, ContentHash};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
 use tim_federation::Address;
@@ -52,14 +52,13 @@ pub(crate) async fn rekey(
         }
     }
     // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
-    let listed = databases.listed(account).await?;
-    let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();
-    let summaries = databases.inbox_summaries(account, &ids).await?;
+    let list = databases.inbox_list(account).await?;
+    let summaries = databases.inbox_summaries(account, &list).await?;
     let principal = Principal::administered(account.clone(), None);
     let mut drafts = Vec::new();
-    for (listed, summary) in listed.into_iter().zip(summaries) {
+    for ((_, listed), summary) in list.conversations().iter().zip(summaries) {
         if summary.is_some_and(|summary| needs_rekey(&summary)) {
-            drafts.push(draft(&principal, listed));
+            drafts.push(draft(&principal, listed.clone()));
         }
     }
     futures::stream::iter(drafts)

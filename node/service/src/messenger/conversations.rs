@@ -10,7 +10,7 @@ use page::Page;
 use std::collections::{HashSet, VecDeque};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::inbox::{Changes, Contact, Item, Relationship, Summary};
-use tim_store::{InboxDetails, InboxQuery, Listed, ListedConversation};
+use tim_store::{InboxDetails, InboxList, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
 use tim_wire::extension::TimResponse;
 
@@ -25,14 +25,14 @@ const EDIT_READS_MAX: usize = 4;
 const EDIT_BYTES_MAX: usize = 1 << 20;
 
 /// A conversation that is listed, unless its details show that it is empty.
-struct Candidate {
-    listed: ListedConversation,
+struct Candidate<'a> {
+    listed: &'a ListedConversation,
     summary: Summary,
     /// `None` for a room.
     contact: Option<Contact>,
 }
 
-impl Candidate {
+impl Candidate<'_> {
     fn item(&self) -> Item {
         self.summary.item(self.contact)
     }
@@ -64,7 +64,8 @@ impl Service {
         let account = &principal.account;
         let mut page = Page::new(account, token, bytes_max)?;
         self.require_administered(principal).await?;
-        let candidates = Box::pin(self.candidates(account)).await?;
+        let list = self.runtime.databases.inbox_list(account).await?;
+        let candidates = Box::pin(self.candidates(account, &list)).await?;
         let items: Vec<Item> = candidates.iter().map(Candidate::item).collect();
         let Changes { removed, pending } = page.token.reconcile(&items);
         page.removed = removed;
@@ -104,17 +105,19 @@ impl Service {
         Ok(())
     }
 
-    async fn candidates(&self, account: &AccountId) -> Result<Vec<Candidate>, Error> {
+    async fn candidates<'a>(
+        &self,
+        account: &AccountId,
+        list: &'a InboxList,
+    ) -> Result<Vec<Candidate<'a>>, Error> {
         let (accounts, databases) = (&self.accounts, &self.runtime.databases);
         // An external user database overrides the stored friendships and memberships.
         let friends = accounts.external_roster(account).await.transpose()?;
         let friends: HashSet<AccountId> = friends.into_iter().flatten().collect();
         let rooms = accounts.external_rooms(account).await.transpose()?;
         let rooms: Option<HashSet<RoomId>> = rooms.map(HashSet::from_iter);
-        let listed = databases.listed(account).await?;
-        let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();
-        let summaries = databases.inbox_summaries(account, &ids).await?;
-        let candidate = |(listed, summary): (ListedConversation, Option<Summary>)| {
+        let summaries = databases.inbox_summaries(account, list).await?;
+        let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
             let summary = summary?;
             let contact = match (&listed.what, summary.relationship) {
                 (Listed::Direct(peer), Relationship::Direct(relations)) => {
@@ -136,7 +139,8 @@ impl Service {
                 contact,
             })
         };
-        Ok(listed.into_iter().zip(summaries).filter_map(candidate).collect())
+        let listed = list.conversations().iter().map(|(_, listed)| listed);
+        Ok(listed.zip(summaries).filter_map(candidate).collect())
     }
 
     /// Treats the messages to an earlier owner of the account's ID as expired, so that they are no previews and not unread.

@@ -3,18 +3,19 @@
 //! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of history, if it meets a
 //! large message or a long run of other entries, or if the conversation is replicated.
 
-use sea_orm::QueryResult;
+use sea_orm::DbErr;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{Mid, Seq};
 use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 
 use super::details::{Preview, Target};
 use crate::dsn::Engine;
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
 use crate::queries::Query;
-use crate::read;
 use crate::schema::{LANE, MESSAGE};
+use crate::sql::packed::{Packed, Unpacked, narrow, take, take_key};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -32,6 +33,16 @@ const PAGE_WIDTH: u64 = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
 /// A scan stops after this many bytes, and so does a call after the scan that exceeds them.
 pub(super) const BYTES_MAX: usize = 16 << 20;
+
+const _: () = assert!(SMALL_BYTES == 8192);
+
+const COLUMNS: Packed<5, 2> = Packed {
+    numbers: ["k.place", "m.seq", "m.kind", "m.timestamp_ns", "LENGTH(m.sealed)"],
+    bytes: [
+        "m.message",
+        "CASE WHEN LENGTH(m.sealed) <= 8192 THEN m.sealed END",
+    ],
+};
 
 /// The scan of one conversation.
 pub(super) struct Recent<'a, P> {
@@ -103,7 +114,27 @@ struct Found {
     index: usize,
     seq: Seq,
     /// `None` if it is large.
-    row: Option<QueryResult>,
+    row: Option<StoredEntry>,
+}
+
+fn unpack(Unpacked { rows, bytes }: Unpacked<5, 2>) -> Result<Vec<Found>, DbErr> {
+    let (mut keys, mut sealed) = (&bytes[0][..], &bytes[1][..]);
+    let mut found = Vec::with_capacity(rows.len());
+    for [index, seq, code, timestamp_ns, length] in rows {
+        let (index, seq, key) = (narrow(index)?, Seq(narrow(seq)?), take_key(&mut keys)?);
+        let row = match length <= SMALL_BYTES as i64 {
+            true => Some(StoredEntry {
+                seq,
+                key,
+                code: narrow(code)?,
+                timestamp_ns,
+                sealed: take(&mut sealed, length)?.to_vec(),
+            }),
+            false => None,
+        };
+        found.push(Found { index, seq, row });
+    }
+    Ok(found)
 }
 
 impl Transaction {
@@ -140,7 +171,7 @@ impl Transaction {
         for Found { index, seq, row } in found {
             let recent = &mut recents[index];
             match row {
-                Some(row) => recent.offer(&self.database.entry(&recent.target.key, &row, 1)?),
+                Some(row) => recent.offer(&self.database.decrypt_entry(&recent.target.key, row)?),
                 None => recent.large_request = Some(seq),
             }
         }
@@ -158,11 +189,9 @@ impl Transaction {
             .map(|(index, seq)| (*index, (before(*seq), *seq)))
             .collect();
         let found = self.look_up(recents, &ranges, &[]).await?.into_iter();
-        let times =
-            found.filter_map(|found| Some(found.row?.try_get_by_index(4).map(|time| (found.index, time))));
-        times
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
+        Ok(found
+            .filter_map(|found| Some((found.index, found.row?.timestamp_ns)))
+            .collect())
     }
 
     async fn batched_round<P: Send + Sync>(
@@ -183,7 +212,7 @@ impl Transaction {
                 let recent = &mut recents[index];
                 match row {
                     _ if !recent.is_batched || recent.scan.is_finished() => {}
-                    Some(row) => recent.visit(&self.database.entry(&recent.target.key, &row, 1)?),
+                    Some(row) => recent.visit(&self.database.decrypt_entry(&recent.target.key, row)?),
                     None => {
                         recent.scan.resume_at(seq);
                         recent.is_batched = false;
@@ -227,21 +256,16 @@ impl Transaction {
                 _ => format!(" AND m.kind IN ({})", codes.join(", ")),
             };
             format!(
-                "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
-                 CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed) \
-                 FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
+                "SELECT {selected} FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
                  AND m.lane = {LANE} AND {within}{of_kinds}",
+                selected = COLUMNS.list(self.engine()),
                 keys = key_rows(self.engine(), &columns),
                 join = join(self.engine()),
             )
         });
-        let mut found = Vec::new();
-        for row in self.rows_found(query).await? {
-            let index = self.database.index_of(&row)?;
-            let seq = Seq(read::number(&row, 1).map_err(|error| self.database.error(error))?);
-            let row = (self.length(&row, 6)? <= SMALL_BYTES as i64).then_some(row);
-            found.push(Found { index, seq, row });
-        }
+        let rows = self.rows_found(query).await?;
+        let found = COLUMNS.read(self.engine(), &rows).and_then(unpack);
+        let mut found = found.map_err(|error| self.database.error(error))?;
         found.sort_by_key(|found| (found.index, std::cmp::Reverse(found.seq)));
         Ok(found)
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use sea_orm::QueryResult;
+use sea_orm::{DbErr, QueryResult};
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, KnownEntry, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
@@ -38,6 +38,27 @@ struct Secret<'a> {
 /// Produces the same encoding as the default, with one copy instead of a call per byte.
 fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
+}
+
+/// The columns of [`read::ENTRY_COLUMNS`].
+pub(crate) struct StoredEntry {
+    pub(crate) seq: Seq,
+    pub(crate) key: RowKey,
+    pub(crate) code: i16,
+    pub(crate) timestamp_ns: i64,
+    pub(crate) sealed: Vec<u8>,
+}
+
+impl StoredEntry {
+    fn read(row: &QueryResult, column: usize) -> Result<Self, DbErr> {
+        Ok(Self {
+            seq: Seq(read::number(row, column)?),
+            key: read::key(row, column + 1)?,
+            code: row.try_get_by_index(column + 2)?,
+            timestamp_ns: row.try_get_by_index(column + 3)?,
+            sealed: row.try_get_by_index(column + 4)?,
+        })
+    }
 }
 
 /// An entry and what a retry is recognised by.
@@ -102,7 +123,17 @@ impl Database {
         row: &QueryResult,
         column: usize,
     ) -> Result<Entry, StoreError> {
-        let Opened { entry, too_new, .. } = self.opened(conversation, row, column)?;
+        let stored = StoredEntry::read(row, column).map_err(|error| self.error(error))?;
+        self.decrypt_entry(conversation, stored)
+    }
+
+    /// [`Self::entry`] for columns that are already decoded.
+    pub(crate) fn decrypt_entry(
+        &self,
+        conversation: &RowKey,
+        stored: StoredEntry,
+    ) -> Result<Entry, StoreError> {
+        let Opened { entry, too_new, .. } = self.open_entry(conversation, stored)?;
         if let Some(error) = too_new {
             let count = self.inner.shared.skipped_entries.fetch_add(1, Ordering::Relaxed) + 1;
             // A backlog may hold any number of them.
@@ -167,10 +198,18 @@ impl Database {
     }
 
     fn opened(&self, conversation: &RowKey, row: &QueryResult, column: usize) -> Result<Opened, StoreError> {
-        let error = |error| self.error(error);
-        let key = read::key(row, column + 1).map_err(error)?;
-        let code = row.try_get_by_index::<i16>(column + 2).map_err(error)?;
-        let sealed: Vec<u8> = row.try_get_by_index(column + 4).map_err(error)?;
+        let stored = StoredEntry::read(row, column).map_err(|error| self.error(error))?;
+        self.open_entry(conversation, stored)
+    }
+
+    fn open_entry(&self, conversation: &RowKey, stored: StoredEntry) -> Result<Opened, StoreError> {
+        let StoredEntry {
+            seq,
+            key,
+            code,
+            timestamp_ns,
+            sealed,
+        } = stored;
         let (plain, mut too_new) = match self.open_sealed(place(&[conversation, &key]), sealed) {
             Err(error @ StoreError::RowTooNew { .. }) => (Vec::new(), Some(error)),
             plain => (plain?, None),
@@ -199,14 +238,14 @@ impl Database {
             content_hash: ContentHash(secret.content_hash),
             too_new,
             entry: Entry {
-                seq: Seq(read::number(row, column).map_err(error)?),
+                seq,
                 mid: fields.added().map_err(|_| self.undecodable(&MESSAGE))?,
                 kind: kind.unwrap_or(EntryKind::Unannounced),
                 key: MessageKey(key),
                 sender: account(secret.sender)?,
                 sender_class: DeviceClass(secret.sender_class),
                 client_id: secret.client_id,
-                timestamp_ns: row.try_get_by_index(column + 3).map_err(error)?,
+                timestamp_ns,
                 audience: secret
                     .audience
                     .into_iter()

@@ -7,7 +7,11 @@ use crate::support::EPOCH;
 
 /// Lists one conversation that has messages.
 pub(crate) async fn list(database: &Database, account: &AccountId, conversation: ConversationId) {
-    let summaries = database.inbox_summaries(account, &[(conversation, EPOCH)]).await;
+    let list = database.inbox_list(EPOCH, account, None).await.unwrap();
+    database.inbox_list(EPOCH, account, Some(&list)).await.unwrap();
+    let summaries = database
+        .inbox_summaries(account, &[(database.inbox_key(conversation), EPOCH)])
+        .await;
     let query = InboxQuery {
         conversation,
         summary: summaries.unwrap().remove(0).unwrap().unwrap(),

@@ -173,7 +173,9 @@ async fn direct_conversation_keeps_its_epoch_and_the_first_grant(engine: Engine)
         [Refusal::StaleKeyEpoch, Refusal::EncryptionRequired].map(Verdict::Refuse)
     );
     send(&site, pair.message(b"current")).await;
-    let summaries = database.inbox_summaries(&pair.one, &[(pair.id, EPOCH)]).await;
+    let summaries = database
+        .inbox_summaries(&pair.one, &[(database.inbox_key(pair.id), EPOCH)])
+        .await;
     assert!(summaries.unwrap().remove(0).unwrap().unwrap().is_encrypted);
 }
 

@@ -1,27 +1,87 @@
 //! The queries of the conversation list.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tim_core::conversation::{MemberStateChange, Operation, Submission};
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, Epoch, Mid};
+use tim_core::id::{AccountId, DeviceClass, Epoch, Mid};
 use tim_core::inbox::Summary;
-use tim_store::{Database, InboxDetails, InboxQuery, MemberStateId};
+use tim_store::{
+    ClassEntry, Database, InboxDetails, InboxQuery, ListEntry, Listed, ListedConversation, MemberStateId,
+};
 
 use crate::member_state::ship_states;
 use crate::replication::site::Site;
-use crate::support::{EPOCH, Engine, Fresh, Pair, on_every_engine, submission};
+use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine, submission};
 
 on_every_engine!(
+    cached_list_equals_the_stored_one,
     previews_and_unread_counts_follow_the_log,
     replicated_conversation_is_scanned_by_mid,
     concurrent_messages_are_unread_until_the_reader_has_them
 );
 
+/// Each step adds and removes a few rows, so some steps change the list but not its length.
+async fn cached_list_equals_the_stored_one(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, me) = (fresh.node().await, account("me"));
+    let mut random = StdRng::seed_from_u64(1);
+    let mut list = database.inbox_list(EPOCH, &me, None).await.unwrap();
+    for _ in 0..25 {
+        for _ in 0..2 {
+            let pair = Pair::new(&format!("peer{}", random.random_range(0..4)), "me");
+            let (account, epoch) = (me.clone(), EPOCH);
+            match random.random_range(0..7) {
+                0..3 => {
+                    let listed = ListedConversation {
+                        conversation: pair.id,
+                        what: Listed::Direct(pair.one),
+                    };
+                    database
+                        .list_conversations(&[ListEntry {
+                            account,
+                            epoch,
+                            listed,
+                        }])
+                        .await
+                        .unwrap();
+                }
+                3..6 => _ = database.remove_listing(epoch, &me, &pair.id).await.unwrap(),
+                _ => {
+                    let class = DeviceClass(random.random_range(0..4));
+                    database
+                        .list_classes(&[ClassEntry {
+                            account,
+                            epoch,
+                            class,
+                        }])
+                        .await
+                        .unwrap();
+                }
+            }
+        }
+        list = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();
+        let mut found: Vec<_> = list
+            .conversations()
+            .iter()
+            .map(|(_, listed)| listed.clone())
+            .collect();
+        found.sort();
+        let stored = database.conversations_of(&[(me.clone(), EPOCH)]).await.unwrap();
+        assert_eq!(stored, [Ok(found)]);
+    }
+    let unchanged = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();
+    assert!(Arc::ptr_eq(&list, &unchanged));
+    assert!(database.inbox_list(Epoch(0), &me, Some(&list)).await.is_err());
+}
+
 async fn summary(database: &Database, pair: &Pair) -> Summary {
-    let summaries = database.inbox_summaries(&pair.other, &[(pair.id, EPOCH)]).await;
+    let summaries = database
+        .inbox_summaries(&pair.other, &[(database.inbox_key(pair.id), EPOCH)])
+        .await;
     summaries.unwrap().remove(0).unwrap().unwrap()
 }
 
@@ -135,6 +195,7 @@ async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
     assert_eq!(positions, Some((Mid(12), Mid(7))));
 
     let others = [(Pair::new("unknown", "me").id, EPOCH), (many.id, Epoch(0))];
+    let others = others.map(|(id, epoch)| (database.inbox_key(id), epoch));
     let summaries = database.inbox_summaries(&many.other, &others).await.unwrap();
     assert!(matches!(summaries[..], [Ok(None), Err(_)]), "{summaries:?}");
 }

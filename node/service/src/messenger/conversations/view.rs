@@ -38,7 +38,7 @@ fn shortened(text: &str) -> String {
 
 /// Returns the conversation without its key, or `None` if it is not listed.
 pub(super) fn conversation(
-    candidate: &Candidate,
+    candidate: &Candidate<'_>,
     details: InboxDetails<TimMessage>,
 ) -> Option<TimConversation> {
     let position = |mid: Mid| Some(mid.0.cast_signed()).filter(|mid| *mid > 0);
