@@ -99,6 +99,7 @@ async fn full_no_statement_of_the_hot_path_reads_a_whole_table() {
     ] {
         let fresh = Fresh::new(engine).await;
         let database = fresh.node().await;
+        support::migrate_online(&database).await;
         let pairs = fill(&database).await;
         messenger::fill(&database, &pairs).await;
         outside::fill(&database, &pairs).await;

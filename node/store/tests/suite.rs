@@ -62,6 +62,8 @@ mod inbox;
 mod level;
 #[path = "suite/member_state.rs"]
 mod member_state;
+#[path = "suite/message_index.rs"]
+mod message_index;
 #[path = "suite/model.rs"]
 mod model;
 #[path = "suite/online_migration.rs"]

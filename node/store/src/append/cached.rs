@@ -51,17 +51,17 @@ const MESSAGE_KEYS: [Column; 4] = [
 /// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar, because
 /// PostgreSQL may run `EXISTS` by hashing the whole table.
 static TEXT: LazyLock<String> = LazyLock::new(|| {
-    let stored = |column: &str| {
+    let stored = |column: &str, more: &str| {
         format!(
-            "(SELECT 1 FROM tim_message m WHERE m.conversation = e.conversation AND m.{column} = e.{column})"
+            "(SELECT 1 FROM tim_message m WHERE m.conversation = e.conversation AND m.{column} = e.{column}{more})"
         )
     };
     MOVE_HEADS.text(&format!(
         " AND k.index NOT IN (SELECT e.index FROM ({keys}) AS e \
          WHERE CASE WHEN e.client_key IS NULL THEN {by_message} ELSE {by_client} END IS NOT NULL)",
         keys = arrays::select(&MESSAGE_KEYS),
-        by_message = stored("message"),
-        by_client = stored("client_key"),
+        by_message = stored("message", " AND m.client_key IS NULL"),
+        by_client = stored("client_key", ""),
     ))
 });
 

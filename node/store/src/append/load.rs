@@ -308,8 +308,8 @@ impl Transaction {
             }
         }
         let message = match self.engine() {
-            Engine::Sqlite => "m.client_key IS NULL AND m.message",
-            Engine::Postgres | Engine::MySql => "m.message",
+            Engine::Sqlite | Engine::Postgres => "m.client_key IS NULL AND m.message",
+            Engine::MySql => "m.message",
         };
         (
             self.entries_by(message, by_message),
@@ -326,9 +326,17 @@ impl Transaction {
             KeyColumn::Bytes("wanted"),
         ];
         Query::over(keys, summary("SELECT", "tim_message"), || {
+            let condition = format!("m.conversation = k.conversation AND {column} = k.wanted");
+            let messages = match engine {
+                // `LIMIT` forces one search per key. With a plain join, PostgreSQL reads the whole of a partial index that it
+                // believes to be empty, and keeps that plan.
+                Engine::Postgres => {
+                    format!("LATERAL (SELECT * FROM tim_message m WHERE {condition} LIMIT 1) m ON true")
+                }
+                Engine::Sqlite | Engine::MySql => format!("tim_message m ON {condition}"),
+            };
             format!(
-                "SELECT k.place, {entry} FROM {keys} {join} tim_message m \
-                 ON m.conversation = k.conversation AND {column} = k.wanted",
+                "SELECT k.place, {entry} FROM {keys} {join} {messages}",
                 entry = read::ENTRY_COLUMNS,
                 keys = key_rows(engine, &columns),
                 join = join(engine),

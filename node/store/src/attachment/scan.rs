@@ -119,11 +119,11 @@ impl Database {
                     .await?;
                 let key = self.keys().conversation(conversation);
                 let mut values = vec![key.to_vec().into(), carrier.key.0.to_vec().into()];
-                // SQLite indexes a message either by its key or by its client key, which begins with the client's ID.
+                // Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
                 let index = match (self.engine(), carrier.client_id) {
-                    (Engine::Postgres | Engine::MySql, _) => "",
-                    (Engine::Sqlite, None) => " AND client_key IS NULL",
-                    (Engine::Sqlite, Some(id)) => {
+                    (Engine::MySql, _) => "",
+                    (_, None) => " AND client_key IS NULL",
+                    (_, Some(id)) => {
                         values
                             .extend([[0; 8], [0xff; 8]].map(|rest| [id.to_be_bytes(), rest].concat().into()));
                         " AND client_key BETWEEN ? AND ?"

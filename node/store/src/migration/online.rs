@@ -14,13 +14,35 @@ use tokio::time::Instant;
 use tim_core::feature::FeatureLevel;
 use tracing::Instrument as _;
 
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::store::Database;
 
+use index::Index;
 pub(crate) use progress::Backfill;
 
 /// The online migrations of this version, in order. A released step never changes; add new ones at the end.
-pub const STEPS: &[Step] = &[];
+pub const STEPS: &[Step] = &[
+    // From level 3 on, every node's searches include the condition. SQLite's index always had it.
+    Step {
+        name: "o0001_partial_message_key",
+        table: "tim_message",
+        level: FeatureLevel(3),
+        change: Change::PostgresUniqueIndex {
+            name: "tim_message_key_partial",
+            columns: "conversation, message",
+            condition: "client_key IS NULL",
+        },
+    },
+    Step {
+        name: "o0002_drop_full_message_key",
+        table: "tim_message",
+        level: FeatureLevel(3),
+        change: Change::PostgresDropIndex {
+            name: "tim_message_key",
+        },
+    },
+];
 
 /// Interval between the log lines of a running backfill.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -38,6 +60,17 @@ pub struct Step {
     pub change: Change,
 }
 
+impl Step {
+    fn applies_to(&self, engine: Engine) -> bool {
+        match self.change {
+            Change::Index { .. } | Change::Backfill { .. } => true,
+            Change::PostgresUniqueIndex { .. } | Change::PostgresDropIndex { .. } => {
+                engine == Engine::Postgres
+            }
+        }
+    }
+}
+
 /// What an online migration does.
 #[derive(Debug, Clone, Copy)]
 pub enum Change {
@@ -47,6 +80,20 @@ pub enum Change {
         name: &'static str,
         /// Its columns, separated by commas.
         columns: &'static str,
+    },
+    /// Builds a partial unique index, on PostgreSQL only. Another index must already enforce its uniqueness.
+    PostgresUniqueIndex {
+        /// The name of the index.
+        name: &'static str,
+        /// Its columns, separated by commas.
+        columns: &'static str,
+        /// Selects the rows that it covers.
+        condition: &'static str,
+    },
+    /// Drops an index, on PostgreSQL only.
+    PostgresDropIndex {
+        /// The name of the index.
+        name: &'static str,
     },
     /// Updates existing rows in batches, in primary key order. It must change neither the key nor `version`.
     Backfill {
@@ -159,10 +206,24 @@ impl Runner<'_> {
         }
         let (started, mut logged) = (Instant::now(), Instant::now());
         let mut batches = backfill::Batches::new(self.pace);
+        let table = self.step.table;
         self.register().await?;
         loop {
             let outcome = match self.step.change {
-                Change::Index { name, columns } => Box::pin(self.build_index(name, columns)).await,
+                Change::Index { name, columns } => {
+                    let index = Index::plain(self.database.engine(), table, name, columns);
+                    Box::pin(self.change_index(&index)).await
+                }
+                Change::PostgresUniqueIndex {
+                    name,
+                    columns,
+                    condition,
+                } => {
+                    Box::pin(self.change_index(&Index::partial_unique(table, name, columns, condition))).await
+                }
+                Change::PostgresDropIndex { name } => {
+                    Box::pin(self.change_index(&Index::unwanted(name))).await
+                }
                 Change::Backfill { set, condition } => {
                     Box::pin(self.backfill(set, condition, &mut batches)).await
                 }

@@ -127,8 +127,7 @@ pub(crate) enum Over {
     All,
     /// Those for which this is true.
     Where(&'static str),
-    /// Those for which this is true, at SQLite alone. PostgreSQL takes an index over what a search says for small as long as the
-    /// table is, reads all of it, and keeps that plan.
+    /// Created as a partial index only on SQLite. On PostgreSQL, an online migration replaces it with a partial one.
     AtSqliteWhere(&'static str),
 }
 

@@ -108,7 +108,11 @@ async fn generate(fresh: &Fresh) {
 }
 
 /// Stores messages one by one, from version 2 on, while `work` runs. Returns their number and the longest append.
-async fn chat_during(database: &Database, pair: &Pair, work: impl Future<Output = ()>) -> (u64, Duration) {
+pub(crate) async fn chat_during(
+    database: &Database,
+    pair: &Pair,
+    work: impl Future<Output = ()>,
+) -> (u64, Duration) {
     let done = AtomicBool::new(false);
     let chat = async {
         let (mut sent, mut longest) = (0, Duration::ZERO);

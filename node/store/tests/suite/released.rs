@@ -19,7 +19,8 @@ use tim_test_support::fixture;
 
 use crate::repartition::HALF;
 use crate::support::{
-    Engine, Fresh, NOW_NS, Pair, Raw, account, database_name, node_with, on_every_engine, stored,
+    Engine, Fresh, NOW_NS, Pair, Raw, account, database_name, migrate_online, node_with, on_every_engine,
+    stored,
 };
 
 on_every_engine!(released_data_is_read_whole);
@@ -91,6 +92,9 @@ async fn released_data_is_read_whole(engine: Engine) {
             released.read_messenger().await;
         }
         released.check_nothing_is_unread().await;
+        for database in &released.databases {
+            migrate_online(database).await;
+        }
         released.check_writes_continue().await;
     }
 }

@@ -8,11 +8,13 @@ use tempfile::TempDir;
 use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, ConversationState, Operation, Submission, Verdict,
 };
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{
     AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, Epoch, MessageKey, Seq, Version,
 };
 use tim_core::map::PartitionMap;
 use tim_core::placement;
+use tim_store::migration::online::{Pace, STEPS, Step};
 use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig, StoreError};
 
 use crate::database::{Kind, Server};
@@ -169,8 +171,23 @@ pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> 
 
 /// A database with the given limits, not prepared.
 pub(crate) fn limited(dsn: &str, limits: Limits) -> Database {
+    limited_node(dsn, limits).1
+}
+
+/// [`limited`], and its store.
+pub(crate) fn limited_node(dsn: &str, limits: Limits) -> (Store, Database) {
     let (store, _) = node_with(CLUSTER, KEY, "d0", dsn);
-    store.add(database_name("d0"), dsn, limits).unwrap()
+    let database = store.add(database_name("d0"), dsn, limits).unwrap();
+    (store, database)
+}
+
+/// Runs this version's online migrations without raising the feature level.
+pub(crate) async fn migrate_online(database: &Database) {
+    let level = FeatureLevel::BASE;
+    let steps: Vec<Step> = STEPS.iter().map(|step| Step { level, ..*step }).collect();
+    Box::pin(database.migrate_online(&steps, Pace::default(), &|_| ()))
+        .await
+        .unwrap();
 }
 
 /// A migrated database in which alice and bob are friends, at version 2.

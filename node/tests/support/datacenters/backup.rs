@@ -70,7 +70,10 @@ pub fn copy_files(from: &Path, to: &Path) {
 
 fn tables(kind: Kind, server: &Server, database: &str) -> Vec<String> {
     let query = match kind {
-        Kind::Postgres => "SELECT tablename FROM pg_tables WHERE schemaname = 'public'",
+        // The progress of online migrations describes the schema, which is not restored.
+        Kind::Postgres => {
+            "SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename <> 'tim_online_migration'"
+        }
         Kind::MariaDb => "SHOW TABLES",
     };
     server

@@ -20,11 +20,55 @@ const BLOCKING_LOCK_WAIT: Duration = Duration::from_secs(1);
 const MISSED_POLLS_MAX: u32 = 30;
 
 /// The statements for one index.
-struct Index<'a> {
+pub(super) struct Index<'a> {
     name: &'a str,
-    create: String,
-    /// Removes the invalid index that a failed build leaves on PostgreSQL.
+    /// `None` if the index is to be dropped.
+    create: Option<String>,
+    /// Also removes the invalid index that a failed build leaves on PostgreSQL.
     remove: String,
+}
+
+impl<'a> Index<'a> {
+    pub(super) fn plain(engine: Engine, table: &str, name: &'a str, columns: &str) -> Self {
+        let create = match engine {
+            Engine::Sqlite => format!("CREATE INDEX IF NOT EXISTS {name} ON {table} ({columns})"),
+            Engine::Postgres => format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns})"),
+            // The server fails the statement rather than lock the table.
+            Engine::MySql => {
+                format!("ALTER TABLE {table} ADD INDEX {name} ({columns}), ALGORITHM=INPLACE, LOCK=NONE")
+            }
+        };
+        Self {
+            create: Some(create),
+            ..Self::unwanted(name)
+        }
+    }
+
+    pub(super) fn partial_unique(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
+        let create =
+            format!("CREATE UNIQUE INDEX CONCURRENTLY {name} ON {table} ({columns}) WHERE {condition}");
+        Self {
+            create: Some(create),
+            ..Self::unwanted(name)
+        }
+    }
+
+    pub(super) fn unwanted(name: &'a str) -> Self {
+        Self {
+            name,
+            create: None,
+            remove: format!("DROP INDEX CONCURRENTLY IF EXISTS {name}"),
+        }
+    }
+
+    /// Returns the next statement, or `None` if the index is as wanted.
+    fn next(&self, state: &State) -> Option<&str> {
+        match state {
+            State::Missing => self.create.as_deref(),
+            State::Valid if self.create.is_some() => None,
+            State::Valid | State::Invalid | State::Busy => Some(&self.remove),
+        }
+    }
 }
 
 enum State {
@@ -36,27 +80,15 @@ enum State {
 }
 
 impl Runner<'_> {
-    /// Takes the next step towards a valid index.
-    pub(super) async fn build_index(&self, name: &str, columns: &str) -> Result<Outcome, StoreError> {
-        let table = self.step.table;
-        let index = &Index {
-            name,
-            create: match self.database.engine() {
-                Engine::Sqlite => format!("CREATE INDEX IF NOT EXISTS {name} ON {table} ({columns})"),
-                Engine::Postgres => format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns})"),
-                // The server fails the statement rather than lock the table.
-                Engine::MySql => {
-                    format!("ALTER TABLE {table} ADD INDEX {name} ({columns}), ALGORITHM=INPLACE, LOCK=NONE")
-                }
-            },
-            remove: format!("DROP INDEX CONCURRENTLY IF EXISTS {name}"),
-        };
-        let statement = match self.poll(index).await? {
+    /// Takes the next step towards the wanted state of an index.
+    pub(super) async fn change_index(&self, index: &Index<'_>) -> Result<Outcome, StoreError> {
+        let state = match self.poll(index).await? {
             (Some(instead), _) => return Ok(instead),
-            (None, State::Valid) => return Ok(Outcome::Done),
             (None, State::Busy) => return Ok(Outcome::Wait),
-            (None, State::Invalid) => &index.remove,
-            (None, State::Missing) => &index.create,
+            (None, state) => state,
+        };
+        let Some(statement) = index.next(&state) else {
+            return Ok(Outcome::Done);
         };
         tracing::info!(database = %self.database.name(), statement, "running a schema change");
         let inner = &self.database.inner;
@@ -89,7 +121,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Claims the lease and returns the state of the index. Marks the step as done if the index is valid.
+    /// Claims the lease and returns the state of the index. Marks the step as done if the index is as wanted.
     async fn poll(&self, index: &Index<'_>) -> Result<(Option<Outcome>, State), StoreError> {
         self.database
             .transact(Access::Write, &move |transaction| {
@@ -99,7 +131,7 @@ impl Runner<'_> {
                         true => State::Busy,
                         false => self.state(&transaction, index).await?,
                     };
-                    if matches!(state, State::Valid) {
+                    if index.next(&state).is_none() {
                         transaction.mark_done(self.step).await?;
                     }
                     Ok((transaction, (instead, state)))
@@ -111,7 +143,7 @@ impl Runner<'_> {
     /// Whether the server runs one of the index's statements. On PostgreSQL it also cancels one that has waited too long for a
     /// lock, because `lock_timeout` cannot be set through a pooler.
     async fn is_busy(&self, transaction: &Transaction, index: &Index<'_>) -> Result<bool, StoreError> {
-        let mut values = vec![Value::from(index.create.as_str())];
+        let mut values = vec![Value::from(index.create.as_deref().unwrap_or(&index.remove))];
         let text = match transaction.engine() {
             Engine::Sqlite => return Ok(false),
             Engine::MySql => {

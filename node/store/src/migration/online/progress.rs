@@ -35,6 +35,9 @@ impl Database {
     /// # Errors
     /// Any of the database.
     pub async fn is_migrated(&self, step: &Step) -> Result<bool, StoreError> {
+        if !step.applies_to(self.engine()) {
+            return Ok(true);
+        }
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
                 let done = transaction.has_table(TABLE).await? && transaction.is_done(step).await?;
