@@ -112,7 +112,7 @@ async fn the_server_is_killed(kind: Kind) {
         .unwrap();
     let dsn = server.dsn(&server.create_database().unwrap());
     let server = Arc::new(Mutex::new(server));
-    let (_, database) = node_with(CLUSTER, KEY, "d0", &dsn);
+    let (store, database) = node_with(CLUSTER, KEY, "d0", &dsn);
     database.prepare().await.unwrap();
     database.create_fences(&whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
@@ -150,6 +150,8 @@ async fn the_server_is_killed(kind: Kind) {
         let stored = check(&database, &pair, &told).await;
         assert_eq!(stored, (0..(round + 1) * BETWEEN).collect::<Vec<_>>());
     }
+    let is_cached = store.cached_batches() > u64::from(BETWEEN);
+    assert_eq!(is_cached, matches!(kind, Kind::Postgres));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,7 +174,7 @@ async fn writer_process() {
     let Ok(dsn) = std::env::var(WRITER_DSN) else {
         return;
     };
-    let (_, database) = node_with(CLUSTER, KEY, "d0", &dsn);
+    let (store, database) = node_with(CLUSTER, KEY, "d0", &dsn);
     database.prepare().await.unwrap();
     let pair = Pair::new("alice", "bob");
     let start: u32 = std::env::var("TIM_STORE_TEST_WRITER_START")
@@ -180,6 +182,8 @@ async fn writer_process() {
         .parse()
         .unwrap();
     send(&database, &pair, start..u32::MAX, |number, seq| {
+        let must_be_cached = dsn.starts_with("postgres") && number > start + 5;
+        assert!(!must_be_cached || store.cached_batches() > 0);
         println!("acknowledged {number} {}", seq.0)
     })
     .await;
@@ -231,9 +235,18 @@ impl Writer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_process_that_writes_to_postgres_is_killed() {
+    writer_is_killed(crate::support::Fresh::new(crate::support::Engine::Postgres).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_process_that_writes_a_sqlite_file_is_killed() {
     let directory = tempfile::tempdir_in(tim_test_support::DISK_DIRECTORY).unwrap();
     let fresh = crate::support::Fresh::in_directory(crate::support::Engine::Sqlite, directory).await;
+    writer_is_killed(fresh).await;
+}
+
+async fn writer_is_killed(fresh: crate::support::Fresh) {
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;

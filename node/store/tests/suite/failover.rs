@@ -7,7 +7,7 @@ use tim_store::{Changed, Foreign, Limits};
 use tim_test_support::Proxy;
 
 use crate::database::{Kind, PgBouncer, Server};
-use crate::support::{Engine, Fresh, limited, on_every_server, until, with_friends};
+use crate::support::{Engine, Fresh, limited, limited_node, on_every_server, state_of, until, with_friends};
 
 on_every_server!(
     silent_connections_are_closed_and_replaced,
@@ -117,7 +117,7 @@ async fn host_list_and_pooler_follow_a_promotion() {
     let standby = primary.standby().unwrap();
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), primary.port());
     let list = |role: &str| format!("postgres://postgres@{hosts}/{name}?target_session_attrs={role}");
-    let listed = limited(&list("read-write"), FOUR);
+    let (listed_store, listed) = limited_node(&list("read-write"), FOUR);
     listed.probe().await.unwrap();
     for (role, rows) in [
         ("any", 1),
@@ -132,11 +132,15 @@ async fn host_list_and_pooler_follow_a_promotion() {
     }
     let address = Proxy::start(primary.port()).unwrap();
     let pooler = PgBouncer::start(address.port(), "pool_mode = transaction").unwrap();
-    let pooled = limited(
+    let (pooled_store, pooled) = limited_node(
         &format!("postgres://postgres@127.0.0.1:{}/{name}", pooler.port()),
         FOUR,
     );
     pooled.probe().await.unwrap();
+    // Both cache the state that the old primary had.
+    for database in [&listed, &pooled] {
+        state_of(database, &pair).await;
+    }
 
     address.switch_to(standby.port());
     primary.crash().unwrap();
@@ -157,8 +161,10 @@ async fn host_list_and_pooler_follow_a_promotion() {
     );
 
     standby.sql("SELECT pg_promote()").unwrap();
-    pair.send(&listed, 2).await.unwrap();
-    pair.send(&pooled, 3).await.unwrap();
+    for (version, database) in (2..).zip([&listed, &listed, &pooled, &pooled]) {
+        pair.send(database, version).await.unwrap();
+    }
+    assert!(listed_store.cached_batches() > 0 && pooled_store.cached_batches() > 0);
 }
 
 #[tokio::test]

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use sqlx::{Connection as _, Executor as _, Row as _};
-use tim_store::{Foreign, Limits};
+use tim_core::id::{DeviceClass, Seq};
+use tim_store::{Advanced, CursorAdvance, Foreign, Limits};
 
 use crate::database::PgBouncer;
-use crate::support::{Engine, Fresh, Pair, limited, with_friends};
+use crate::support::{EPOCH, Engine, Fresh, Pair, limited, limited_node, with_friends};
 
 const PATIENT: Limits = Limits {
     connections: 4,
@@ -29,7 +30,8 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
         AND current_setting('statement_timeout') = '47s' AND current_setting('enable_seqscan') = 'off' \
         AND current_setting('jit') = 'off') NOT VALID";
     fresh.sql(settings).await;
-    let nodes = [first, limited(dsn, PATIENT)];
+    let (store, second) = limited_node(dsn, PATIENT);
+    let nodes = [first, second];
     let users = Foreign::open(dsn, 4, PATIENT.connect, 1).unwrap();
     let (nodes, users) = (&nodes, &users);
     join_all((0..6).map(|number| async move {
@@ -37,12 +39,25 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
         pair.befriend(database).await;
         for version in 2..5 {
             pair.send(database, version).await.unwrap();
+            let advance = CursorAdvance {
+                conversation: pair.id,
+                epoch: EPOCH,
+                account: pair.other.clone(),
+                class: DeviceClass(1),
+                from: Seq(version),
+                to: Seq(version + 1),
+            };
+            assert_eq!(
+                database.advance_cursors(&[advance]).await.unwrap(),
+                [Ok(Advanced::Moved)]
+            );
             let text = format!("SELECT {number} WHERE ? = 'carol'");
             assert_eq!(users.rows(&text, &["carol"], 1).await.unwrap().len(), 1);
         }
         database.probe().await.unwrap();
     }))
     .await;
+    assert!(store.cached_batches() > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

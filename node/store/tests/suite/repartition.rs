@@ -28,9 +28,10 @@ use std::time::Duration;
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::{self};
 use tim_core::repartition::{Done, Step, StepError};
-use tim_store::{FenceState, StoreError, step_result};
+use tim_store::{FenceState, Store, StoreError, step_result};
 
-use crate::support::{EPOCH, Engine, database_name, within_limit};
+use crate::database::PgBouncer;
+use crate::support::{EPOCH, Engine, database_name, until, within_limit};
 
 use fixture::*;
 pub(crate) use fixture::{HALF, Split, check_filled, fill, pairs};
@@ -45,7 +46,8 @@ macro_rules! between {
             }
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn a_range_moves_under_load() {
-                within_limit(a_range_moves_while_people_write(Engine::$source, Engine::$target)).await;
+                let split = Split::new(Engine::$source, Engine::$target).await;
+                within_limit(a_range_moves_while_people_write(split)).await;
             }
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn steps_are_idempotent_and_bound_to_their_term() {
@@ -88,26 +90,44 @@ async fn a_quiet_range_moves(source: Engine, target: Engine) {
     assert_eq!((fences[1].from, fences[1].epoch), (HALF, Epoch(2)));
 }
 
-async fn a_range_moves_while_people_write(source: Engine, target: Engine) {
-    let split = Split::new(source, target).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_range_moves_under_load_through_pgbouncer() {
+    let mut split = Split::new(Engine::Postgres, Engine::Postgres).await;
+    let pooler = PgBouncer::start(split.source.port(), "pool_mode = transaction").unwrap();
+    for side in [&mut split.source, &mut split.target] {
+        side.dsn = side.dsn_through(pooler.port());
+    }
+    within_limit(a_range_moves_while_people_write(split)).await;
+}
+
+/// On PostgreSQL, waits until the node has committed from its cache once more.
+async fn await_cached_commit(node: &Store, engine: Engine) {
+    let before = node.cached_batches();
+    let is_committed = || async { engine != Engine::Postgres || node.cached_batches() > before };
+    until("a commit from the cache", is_committed).await;
+}
+
+async fn a_range_moves_while_people_write(split: Split) {
     let store = split.node().await;
     let pairs = pairs(8);
     for pair in &pairs {
         pair.befriend(&store.database(&database_name("d0")).unwrap())
             .await;
     }
-    assert!(pairs.iter().any(|pair| placement::slot(&pair.id.0) >= HALF));
+    let moving = pairs
+        .iter()
+        .position(|pair| placement::slot(&pair.id.0) >= HALF)
+        .unwrap();
     let done = Arc::new(AtomicBool::new(false));
-    let mut writers = Vec::new();
+    let (mut nodes, mut writers) = (Vec::new(), Vec::new());
     for pair in &pairs {
-        writers.push(tokio::spawn(write_until_done(
-            split.node().await,
-            pair.clone(),
-            done.clone(),
-        )));
+        let node = split.node().await;
+        nodes.push(node.clone());
+        writers.push(tokio::spawn(write_until_done(node, pair.clone(), done.clone())));
     }
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);
     assert_eq!(split.step(&store, Step::MarkSource).await, Done::Ok);
+    await_cached_commit(&nodes[moving], split.source.engine).await;
     split.copy_all(&store).await;
     for _ in 0..5 {
         split.step(&store, Step::DrainChanges).await;
@@ -115,6 +135,7 @@ async fn a_range_moves_while_people_write(source: Engine, target: Engine) {
     assert!(split.is_equal(&store).await);
     split.finish(&store).await;
     // People go on writing behind the cut, at the new place.
+    await_cached_commit(&nodes[moving], split.target.engine).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     done.store(true, Ordering::SeqCst);
     for (pair, writer) in pairs.iter().zip(writers) {
