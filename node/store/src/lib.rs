@@ -85,5 +85,7 @@ pub use repartition::step_result;
 pub use retention::{Keep, Retention, WalkCursor, Walked};
 pub use room::StandingQuery;
 pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
+#[cfg(feature = "planted-bugs")]
+pub use sql::planted::PlantedBug;
 pub use store::{Database, Store, StoreConfig};
 pub use token::TokenRow;

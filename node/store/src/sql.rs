@@ -19,6 +19,8 @@ pub(crate) mod key_state;
 pub mod keys;
 pub(crate) mod packed;
 pub(crate) mod page;
+#[cfg(feature = "planted-bugs")]
+pub(crate) mod planted;
 pub(crate) mod projection;
 pub(crate) mod queries;
 pub(crate) mod read;

@@ -209,6 +209,10 @@ impl Transaction {
         }
         let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
         let admitted = self.admit(&uses, Access::Write).await?;
+        #[cfg(feature = "planted-bugs")]
+        let admitted = self
+            .database
+            .planted_admission(crate::sql::planted::PlantedBug::SkipCommitFence, admitted);
         decisions.retain(|decision| admitted[decision.index].is_ok());
         let (mut rows, mut keys) = (Vec::with_capacity(decisions.len()), Vec::new());
         for decision in &decisions {

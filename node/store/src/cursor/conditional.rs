@@ -41,6 +41,10 @@ impl Transaction {
         uses: &[(Slot, Epoch)],
     ) -> Result<Vec<bool>, StoreError> {
         let admitted = self.admit(uses, Access::Write).await?;
+        #[cfg(feature = "planted-bugs")]
+        let admitted = self
+            .database
+            .planted_admission(crate::sql::planted::PlantedBug::SkipCursorFence, admitted);
         let mut counts: HashMap<&MemberKey, usize> = HashMap::with_capacity(keys.len());
         for key in keys {
             *counts.entry(key).or_default() += 1;

@@ -56,6 +56,8 @@ impl Transaction {
         if rows.is_empty() {
             return Ok(is_updated);
         }
+        #[cfg(feature = "planted-bugs")]
+        let text = &self.database.planted_text(text);
         rows.sort_unstable();
         let mut values = arrays::values(update.columns, rows);
         values.extend(more);

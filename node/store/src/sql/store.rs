@@ -86,6 +86,8 @@ pub(crate) struct Inner {
     statements: Arc<AtomicU64>,
     #[cfg(feature = "explain")]
     plans: crate::explain::Plans,
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) planted: OnceLock<crate::sql::planted::PlantedBug>,
 }
 
 impl fmt::Debug for Store {
@@ -273,6 +275,8 @@ impl Database {
                 statements: Arc::default(),
                 #[cfg(feature = "explain")]
                 plans: crate::explain::Plans::default(),
+                #[cfg(feature = "planted-bugs")]
+                planted: OnceLock::new(),
             }),
         }
     }

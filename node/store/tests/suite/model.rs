@@ -1,19 +1,21 @@
-//! The group commit against a model: the pure decision over plain memory must say the same, batch after batch.
+//! Compares group commits and cursor updates with a model in memory, under competing writers and changing fences.
 
-use std::cell::Cell;
 use std::collections::HashMap;
 
 use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{TestRng, TestRunner};
 use tim_core::conversation::{
-    Annotations, ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found,
-    KnownEntry, Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
+    Annotations, ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind,
+    FenceRefusal, Found, KnownEntry, Operation, RoomMember, RoomOperation, Submission, Verdict, concerned,
+    decide,
 };
-use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Mid, Seq, Version};
-use tim_store::Store;
+use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid, Seq, Slot};
+use tim_core::placement;
+use tim_store::{Admitted, Advanced, CursorAdvance, Database, PlantedBug, Store};
 
 use crate::room::Room;
-use crate::support::{Engine, Fresh, NOW_NS, Pair, submission};
+use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, database_name, migrate_online, submission};
 
 /// One submission of a generated batch: small ranges, so that the same message comes again in every way it can.
 #[derive(Debug, Clone)]
@@ -53,23 +55,123 @@ fn sent(keys: u8, operation: impl Strategy<Value = Operation>) -> impl Strategy<
     )
 }
 
-/// Per batch: which conversations, what is sent to each, and whether the home believes in a stale version.
-fn batches() -> impl Strategy<Value = Vec<Vec<(Vec<Sent>, bool)>>> {
-    let of_one = (
-        prop::collection::vec(sent(24, operation()), 0..4),
-        prop::bool::weighted(0.1),
-    );
-    prop::collection::vec(prop::collection::vec(of_one, 3), 1..8)
+/// The version that a home expects.
+#[derive(Debug, Clone, Copy)]
+enum Belief {
+    Current,
+    Ahead,
+    /// The version after this node's last commit, which is also the one in its cache.
+    Remembered,
 }
 
-/// Long histories in which most batches can be decided on a cached state.
-fn mostly_messages() -> impl Strategy<Value = Vec<Vec<(Vec<Sent>, bool)>>> {
-    let operation = prop_oneof![3 => Just(Operation::Message), 1 => operation()];
-    let of_one = (
-        prop::collection::vec(sent(64, operation), 1..3),
-        prop::bool::weighted(0.1),
-    );
-    prop::collection::vec(prop::collection::vec(of_one, 3), 60)
+/// What one conversation receives in a round.
+#[derive(Debug, Clone)]
+struct Turn {
+    /// The other node commits this first.
+    rival: Option<Sent>,
+    sent: Vec<Sent>,
+    belief: Belief,
+}
+
+/// The state of the database's fence during a round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fence {
+    Open,
+    /// The upper part of the range is being copied.
+    Copying,
+    /// The upper part of the range is being cut over.
+    Closing,
+    Moved,
+    NewEpoch,
+}
+
+impl Fence {
+    fn statement(self, upper: Slot) -> String {
+        let (state, epoch, copying, operation, moved_to) = match self {
+            Self::Open => (1, 1, 0, "NULL", "NULL"),
+            Self::Copying => (1, 1, 1, "'split'", "NULL"),
+            Self::Closing => (2, 1, 1, "'split'", "NULL"),
+            Self::Moved => (3, 2, 0, "NULL", "'d1'"),
+            Self::NewEpoch => (1, 2, 0, "NULL", "NULL"),
+        };
+        format!(
+            "UPDATE tim_fence SET state = {state}, epoch = {epoch}, copying = {copying}, operation = {operation}, \
+             moved_to = {moved_to}, other = 'd1', moving_from = {}",
+            upper.0
+        )
+    }
+
+    fn admits(self, upper: Slot, conversation: ConversationId) -> Admitted<()> {
+        match self {
+            Self::Closing if placement::slot(&conversation.0) >= upper => Err(FenceRefusal::Closing),
+            Self::Open | Self::Copying | Self::Closing => Ok(()),
+            Self::Moved => Err(FenceRefusal::Moved {
+                to: database_name("d1"),
+                epoch: Epoch(2),
+            }),
+            Self::NewEpoch => Err(FenceRefusal::Stale),
+        }
+    }
+}
+
+/// A cursor update.
+#[derive(Debug, Clone, Copy)]
+struct Confirmed {
+    conversation: usize,
+    /// How far the session's view of the cursor lags.
+    lag: u64,
+    step: u64,
+}
+
+#[derive(Debug, Clone)]
+struct Round {
+    fence: Fence,
+    /// For two direct conversations and a room.
+    turns: Vec<Turn>,
+    confirmed: Vec<Confirmed>,
+}
+
+fn round(batch: impl Strategy<Value = Vec<Sent>>) -> impl Strategy<Value = Round> {
+    // A rejected retry raises the version and changes nothing else.
+    let rejected = sent(64, Just(Operation::Revoke(Mid(1_000)))).prop_map(|sent| Sent { attempt: 2, ..sent });
+    let rival = prop::option::weighted(0.2, prop_oneof![rejected, sent(64, operation())]);
+    let belief =
+        prop_oneof![4 => Just(Belief::Current), 1 => Just(Belief::Ahead), 5 => Just(Belief::Remembered)];
+    let turn = (rival, batch, belief).prop_map(|(rival, sent, belief)| Turn { rival, sent, belief });
+    let fence = prop_oneof![
+        16 => Just(Fence::Open),
+        1 => Just(Fence::Copying),
+        1 => Just(Fence::Closing),
+        1 => Just(Fence::Moved),
+        1 => Just(Fence::NewEpoch),
+    ];
+    let lag = prop_oneof![3 => Just(0_u64), 1 => 1_u64..3];
+    let confirmed = (0_usize..3, lag, 0_u64..4).prop_map(|(conversation, lag, step)| Confirmed {
+        conversation,
+        lag,
+        step,
+    });
+    (
+        fence,
+        prop::collection::vec(turn, 3),
+        prop::collection::vec(confirmed, 0..3),
+    )
+        .prop_map(|(fence, turns, confirmed)| Round {
+            fence,
+            turns,
+            confirmed,
+        })
+}
+
+fn rounds() -> impl Strategy<Value = Vec<Round>> {
+    prop::collection::vec(round(prop::collection::vec(sent(24, operation()), 0..4)), 1..8)
+}
+
+/// Long histories in which many batches can be decided on a cached state.
+fn mostly_messages() -> impl Strategy<Value = Vec<Round>> {
+    let operation =
+        prop_oneof![6 => Just(Operation::Message), 1 => Just(Operation::AddFriend), 1 => operation()];
+    prop::collection::vec(round(prop::collection::vec(sent(64, operation), 1..3)), 60)
 }
 
 #[derive(Default)]
@@ -79,9 +181,23 @@ struct Model {
     annotations: HashMap<ConversationId, Vec<(Seq, Annotations)>>,
     /// Of the room.
     members: HashMap<AccountId, RoomMember>,
+    cursors: HashMap<ConversationId, Seq>,
 }
 
 impl Model {
+    fn version(&self, conversation: ConversationId) -> u64 {
+        self.states.get(&conversation).map_or(0, |state| state.version.0)
+    }
+
+    fn advance(&mut self, advance: &CursorAdvance) -> Advanced {
+        let cursor = self.cursors.entry(advance.conversation).or_insert(advance.from);
+        if *cursor != advance.from {
+            return Advanced::Elsewhere(*cursor);
+        }
+        *cursor = advance.to;
+        Advanced::Moved
+    }
+
     /// What the store must answer: the decision, over all entries of the conversation.
     fn append(&mut self, batch: &ConversationBatch, now_ns: i64) -> Decision {
         let state = self.states.entry(batch.conversation).or_default();
@@ -176,37 +292,63 @@ fn in_room(room: &Room, mut made: Submission, sent: &Sent) -> Submission {
     made
 }
 
-/// Runs the batches on two nodes in turn, so that each finds its cache stale. Returns how many the caches have decided.
-async fn compare(engine: Engine, batches: &[Vec<(Vec<Sent>, bool)>]) -> Result<u64, TestCaseError> {
-    let fresh = Fresh::new(engine).await;
-    fresh.node().await.close().await;
-    let (stores, nodes): (Vec<_>, Vec<_>) = (0..2).map(|_| fresh.raw_node()).unzip();
-    let room = Room::named("room");
-    let mut pairs = ["x", "y", "z"].map(|name| Pair::new("hub", name));
-    pairs[2].id = room.conversation;
-    let mut model = Model::default();
-    for (round, batch) in batches.iter().enumerate() {
-        let now_ns = NOW_NS - i64::try_from(round % 3).unwrap();
-        let batches: Vec<ConversationBatch> = pairs
-            .iter()
-            .zip(batch)
-            .map(|(pair, (sent, stale))| {
-                let version = model
-                    .states
-                    .get(&pair.id)
-                    .map_or(Version(0), |state| state.version);
-                let version = if *stale { version.0 + 1 } else { version.0 };
-                let made = sent.iter().map(|sent| match made(pair, sent) {
-                    submission if pair.id == room.conversation => in_room(&room, submission, sent),
-                    submission => submission,
-                });
-                pair.batch(version, made.collect())
-            })
-            .collect();
-        let database = &nodes[round / 3 % nodes.len()];
-        let outcomes = database.append(&batches, now_ns).await.unwrap();
+/// Two nodes on one database, and the model.
+struct World {
+    nodes: Vec<Database>,
+    /// [`Belief::Remembered`] by node and conversation.
+    remembered: HashMap<(usize, ConversationId), u64>,
+    room: Room,
+    pairs: [Pair; 3],
+    /// The first slot of the range's upper part, which holds one of the direct conversations.
+    upper: Slot,
+    fence: Fence,
+    now_ns: i64,
+    model: Model,
+}
+
+impl World {
+    fn new(nodes: Vec<Database>) -> Self {
+        let room = Room::named("room");
+        let mut pairs = ["x", "y", "z"].map(|name| Pair::new("hub", name));
+        pairs[2].id = room.conversation;
+        Self {
+            nodes,
+            remembered: HashMap::new(),
+            room,
+            upper: placement::slot(&pairs[0].id.0).max(placement::slot(&pairs[1].id.0)),
+            pairs,
+            fence: Fence::Open,
+            now_ns: NOW_NS,
+            model: Model::default(),
+        }
+    }
+
+    fn batch(&self, node: usize, pair: &Pair, belief: Belief, sent: &[Sent]) -> ConversationBatch {
+        let current = self.model.version(pair.id);
+        let version = match belief {
+            Belief::Current => current,
+            Belief::Ahead => current + 1,
+            Belief::Remembered => self
+                .remembered
+                .get(&(node, pair.id))
+                .map_or(current, |version| *version),
+        };
+        let made = sent.iter().map(|sent| match made(pair, sent) {
+            submission if pair.id == self.room.conversation => in_room(&self.room, submission, sent),
+            submission => submission,
+        });
+        pair.batch(version, made.collect())
+    }
+
+    async fn commit(&mut self, node: usize, batches: &[ConversationBatch]) -> Result<(), TestCaseError> {
+        let outcomes = self.nodes[node].append(batches, self.now_ns).await.unwrap();
+        prop_assert_eq!(outcomes.len(), batches.len());
         for (batch, outcome) in batches.iter().zip(outcomes) {
-            match (model.append(batch, now_ns), outcome) {
+            if let Err(refusal) = self.fence.admits(self.upper, batch.conversation) {
+                prop_assert_eq!(ConversationOutcome::Fenced(refusal), outcome);
+                continue;
+            }
+            match (self.model.append(batch, self.now_ns), outcome) {
                 (Decision::Conflict { known }, ConversationOutcome::Conflict { known: found }) => {
                     prop_assert_eq!(known, found);
                 }
@@ -223,12 +365,88 @@ async fn compare(engine: Engine, batches: &[Vec<(Vec<Sent>, bool)>]) -> Result<u
                 }
                 (expected, found) => prop_assert!(false, "{:?} / {:?}", expected, found),
             }
+            let version = self.model.version(batch.conversation);
+            self.remembered.insert((node, batch.conversation), version);
         }
+        Ok(())
     }
-    for database in nodes {
+
+    async fn confirm(&mut self, node: usize, confirmed: &[Confirmed]) -> Result<(), TestCaseError> {
+        let (mut advances, mut expected) = (Vec::new(), Vec::new());
+        for &Confirmed {
+            conversation,
+            lag,
+            step,
+        } in confirmed
+        {
+            let pair = &self.pairs[conversation];
+            let cursor = self.model.cursors.get(&pair.id).map_or(0, |cursor| cursor.0);
+            let from = cursor.saturating_sub(lag);
+            let advance = CursorAdvance {
+                conversation: pair.id,
+                epoch: EPOCH,
+                account: pair.other.clone(),
+                class: DeviceClass(2),
+                from: Seq(from),
+                to: Seq(from + step),
+            };
+            let admitted = self.fence.admits(self.upper, pair.id);
+            expected.push(admitted.map(|()| self.model.advance(&advance)));
+            advances.push(advance);
+        }
+        if !advances.is_empty() {
+            prop_assert_eq!(
+                expected,
+                self.nodes[node].advance_cursors(&advances).await.unwrap()
+            );
+        }
+        Ok(())
+    }
+
+    /// The nodes take turns as the home, so that each also finds its cache stale after several commits.
+    async fn run(&mut self, raw: &mut Raw, rounds: &[Round]) -> Result<(), TestCaseError> {
+        for (number, round) in rounds.iter().enumerate() {
+            self.now_ns = NOW_NS - i64::try_from(number % 3).unwrap();
+            let node = number / 5 % 2;
+            let (mut rivals, mut batches) = (Vec::new(), Vec::new());
+            for (pair, turn) in self.pairs.iter().zip(&round.turns) {
+                if turn.rival.is_some() {
+                    rivals.push(self.batch(1 - node, pair, Belief::Current, turn.rival.as_slice()));
+                }
+            }
+            if !rivals.is_empty() {
+                self.commit(1 - node, &rivals).await?;
+            }
+            if self.fence != round.fence {
+                self.fence = round.fence;
+                raw.run(&round.fence.statement(self.upper)).await;
+            }
+            for (pair, turn) in self.pairs.iter().zip(&round.turns) {
+                batches.push(self.batch(node, pair, turn.belief, &turn.sent));
+            }
+            self.commit(node, &batches).await?;
+            self.confirm(node, &round.confirmed).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns how many batches the caches have decided.
+async fn compare(engine: Engine, rounds: &[Round], bug: Option<PlantedBug>) -> Result<u64, TestCaseError> {
+    let fresh = Fresh::new(engine).await;
+    let first = fresh.node().await;
+    migrate_online(&first).await;
+    first.close().await;
+    let (stores, nodes): (Vec<Store>, Vec<Database>) = (0..2).map(|_| fresh.raw_node()).unzip();
+    if let Some(bug) = bug {
+        nodes.iter().for_each(|node| node.plant(bug));
+    }
+    let mut world = World::new(nodes);
+    let result = world.run(&mut Raw::open(&fresh).await, rounds).await;
+    for database in &world.nodes {
         database.close().await;
     }
-    Ok(stores.iter().map(Store::cached_batches).sum())
+    result.map(|()| stores.iter().map(Store::cached_batches).sum())
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
@@ -240,31 +458,47 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_store_decides_as_the_model_does(batches in batches()) {
-        block_on(compare(Engine::Sqlite, &batches))?;
+    fn the_store_decides_as_the_model_does(rounds in rounds()) {
+        block_on(compare(Engine::Sqlite, &rounds, None))?;
     }
+}
+
+/// The same histories in every run, so that the planted bugs show what the default run would find.
+fn fixed_histories() -> impl Iterator<Item = Vec<Round>> {
+    let config = ProptestConfig::default();
+    let random = TestRng::deterministic_rng(config.rng_algorithm);
+    let mut runner = TestRunner::new_with_rng(config, random);
+    (0..5).map(move |_| mostly_messages().new_tree(&mut runner).unwrap().current())
 }
 
 #[test]
 fn commits_from_the_cache_decide_as_the_model_does() {
-    let config = ProptestConfig {
-        cases: 6,
-        max_shrink_iters: 50,
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    };
-    let random = TestRng::deterministic_rng(config.rng_algorithm);
-    let cached = Cell::new(0);
-    let run = |batches: Vec<_>| {
-        cached.set(cached.get() + block_on(compare(Engine::Postgres, &batches))?);
-        Ok(())
-    };
-    TestRunner::new_with_rng(config, random)
-        .run(&mostly_messages(), run)
-        .unwrap();
-    assert!(
-        cached.get() >= 30,
-        "only {} batches were decided on a cache",
-        cached.get()
-    );
+    let run = |rounds: Vec<Round>| block_on(compare(Engine::Postgres, &rounds, None)).unwrap();
+    let cached: u64 = fixed_histories().map(run).sum();
+    assert!(cached >= 30, "only {cached} batches were decided on a cache");
+}
+
+fn assert_found(bug: PlantedBug) {
+    let fails = |rounds: Vec<Round>| block_on(compare(Engine::Postgres, &rounds, Some(bug))).is_err();
+    assert!(fixed_histories().any(fails), "the model missed {bug:?}");
+}
+
+#[test]
+fn full_commit_without_version_check_is_found() {
+    assert_found(PlantedBug::SkipCondition("t.version = k.version"));
+}
+
+#[test]
+fn full_commit_without_fence_check_is_found() {
+    assert_found(PlantedBug::SkipCommitFence);
+}
+
+#[test]
+fn full_cursor_update_without_condition_is_found() {
+    assert_found(PlantedBug::SkipCondition("t.position = k.expected"));
+}
+
+#[test]
+fn full_cursor_update_without_fence_check_is_found() {
+    assert_found(PlantedBug::SkipCursorFence);
 }
