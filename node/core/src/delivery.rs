@@ -3,7 +3,11 @@
 //! The order is commit, then look up; a session registers, then looks for undelivered messages. As both meet at
 //! one copy of the presence shard, one of them sees the other. "Nobody" is never remembered; "unknown" is asked
 //! again for a while and then left to the sessions' own search for undelivered messages.
+//!
+//! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a later
+//! batch, and serves any other session.
 
+mod locations;
 mod machine;
 #[cfg(test)]
 mod tests;
@@ -20,6 +24,7 @@ use crate::mutation::Mutations;
 use crate::presence::Lookup;
 use crate::view::View;
 
+pub use locations::LocationConfig;
 pub use machine::Delivery;
 
 /// Entries of one conversation that have just become durable.
@@ -113,6 +118,8 @@ pub struct Config {
     pub retry_max_ms: u64,
     /// How often an account is asked for at most.
     pub max_asks: u32,
+    /// The cache of sessions.
+    pub locations: LocationConfig,
     /// Which classes of devices share a cursor.
     pub cursor_sets: CursorSets,
     /// Planted bugs; none outside the simulator.
@@ -128,6 +135,7 @@ impl Default for Config {
             retry_min_ms: 100,
             retry_max_ms: 2_000,
             max_asks: 12,
+            locations: LocationConfig::default(),
             cursor_sets: CursorSets::default(),
             mutations: Mutations::default(),
         }

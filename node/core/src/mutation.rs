@@ -12,6 +12,9 @@ pub struct Mutations {
     /// "Nobody" is remembered by the home for a while.
     #[cfg(debug_assertions)]
     pub cache_nobody: bool,
+    /// A delivery to cached sessions is not followed by a lookup.
+    #[cfg(debug_assertions)]
+    pub trust_locations: bool,
     /// A session without a position begins right before the message that came, not at the cursor.
     #[cfg(debug_assertions)]
     pub ignore_cursor: bool,
@@ -62,6 +65,7 @@ switches!(
     retry_in_home,
     ask_other_replica,
     cache_nobody,
+    trust_locations,
     ignore_cursor,
     live_before_backlog,
     hear_any_number,

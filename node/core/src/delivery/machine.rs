@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use crate::backoff::Backoff;
 use crate::conversation::starting_cursor;
+use crate::delivery::locations::Locations;
 use crate::delivery::{Committed, Config, Effect, Event, Push};
 use crate::id::{AccountId, NodeName, SessionId};
 use crate::placement;
@@ -22,8 +25,17 @@ struct Item {
     account: AccountId,
     committed: Arc<Committed>,
     asks: u32,
-    /// Sessions that were sent to although the answer was uncertain.
-    served: Vec<SessionId>,
+    /// Sessions that were sent to although the answer was uncertain, or from the cache.
+    served: SmallVec<[SessionId; 2]>,
+    /// The lookup follows a delivery from the cache.
+    is_deferred: bool,
+}
+
+impl Item {
+    /// One large room would evict all other accounts, and its lookups are large batches anyway.
+    fn is_cacheable(&self) -> bool {
+        self.committed.members.is_empty()
+    }
 }
 
 #[derive(Debug)]
@@ -45,7 +57,9 @@ struct Questions {
 #[derive(Debug)]
 pub struct Delivery {
     config: Config,
+    name: NodeName,
     view: Arc<View>,
+    locations: Locations,
     asked: BTreeMap<u64, Asked>,
     waiting: Vec<(Moment, Item)>,
     /// Accounts in `asked` and `waiting`.
@@ -59,10 +73,12 @@ pub struct Delivery {
 impl Delivery {
     /// Nothing to deliver yet.
     #[must_use]
-    pub fn new(config: Config, view: Arc<View>) -> Self {
+    pub fn new(config: Config, name: NodeName, view: Arc<View>) -> Self {
         Self {
             config,
+            name,
             view,
+            locations: Locations::new(config.locations),
             asked: BTreeMap::new(),
             waiting: Vec::new(),
             pending: 0,
@@ -84,6 +100,8 @@ impl Delivery {
             }
             Event::ViewChanged(view) => {
                 self.view = view;
+                // Many clients are about to reconnect.
+                self.locations = Locations::new(self.config.locations);
                 // Whoever was asked may be gone or no owner any more.
                 let gone: Vec<Asked> = self
                     .asked
@@ -117,6 +135,7 @@ impl Delivery {
 
     fn committed(&mut self, now: Moment, all: Vec<Committed>, effects: &mut Vec<Effect>) {
         let mut questions = Questions::default();
+        let mut sends = BTreeMap::new();
         for committed in all {
             if !committed.erased.is_empty() {
                 self.erase(&committed);
@@ -130,13 +149,42 @@ impl Delivery {
                         account: account.clone(),
                         committed,
                         asks: 0,
-                        served: Vec::new(),
+                        served: SmallVec::new(),
+                        is_deferred: false,
                     };
-                    self.sort_in(item, &mut questions);
+                    if let Some(item) = self.send_from_cache(now, item, &mut sends) {
+                        self.sort_in(item, &mut questions);
+                    }
                 }
             }
         }
+        effects.extend(sends.into_iter().map(|(to, pushes)| Effect::Send { to, pushes }));
         self.ask_owners(now, questions, effects);
+    }
+
+    /// Serves the account's cached sessions and defers its lookup. Returns the item if it must be looked up now.
+    fn send_from_cache(
+        &mut self,
+        now: Moment,
+        mut item: Item,
+        sends: &mut BTreeMap<NodeName, Vec<Push>>,
+    ) -> Option<Item> {
+        let cached = item
+            .is_cacheable()
+            .then(|| self.locations.get(now, &item.account));
+        let Some(sessions) = cached.flatten() else {
+            return Some(item);
+        };
+        self.send(&mut item, sessions, sends);
+        if self.config.mutations.trust_locations() {
+            self.pending -= 1;
+            return None;
+        }
+        item.is_deferred = true;
+        let due = self.locations.next_lookup(now);
+        self.schedule(due);
+        self.waiting.push((due, item));
+        None
     }
 
     /// What has been taken back must not reach somebody who is found only now.
@@ -266,6 +314,10 @@ impl Delivery {
                 self.nobody_until
                     .insert(item.account.clone(), now.plus_ms(NOBODY_CACHE_MS));
             }
+            if item.is_cacheable() && asked.to != self.name {
+                self.locations
+                    .set(now, &item.account, if certain { entries } else { &[] });
+            }
             self.send(&mut item, entries, &mut sends);
             if certain {
                 self.pending -= 1;
@@ -291,7 +343,8 @@ impl Delivery {
             }
             item.served.push(entry.session);
             let class = self.config.cursor_sets.of(entry.class);
-            let cursor = (!committed.cursors.is_empty())
+            // A session that only a deferred lookup finds may have replaced one that has moved the cursor since.
+            let cursor = (!committed.cursors.is_empty() && !item.is_deferred)
                 .then(|| starting_cursor(&committed.cursors, &item.account, class));
             sends.entry(entry.node.clone()).or_default().push(Push {
                 session: entry.session,

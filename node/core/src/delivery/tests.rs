@@ -1,3 +1,5 @@
+mod locations;
+
 use bytes::Bytes;
 use imbl::OrdSet;
 
@@ -55,7 +57,7 @@ struct Rig {
 impl Rig {
     fn new() -> Self {
         Self {
-            delivery: Delivery::new(Config::default(), view(&["n0"])),
+            delivery: Delivery::new(Config::default(), node("n0"), view(&["n0"])),
             now: 0,
         }
     }
@@ -136,7 +138,7 @@ fn devices_that_share_a_cursor_are_told_that_one() {
         ..Config::default()
     };
     let mut rig = Rig {
-        delivery: Delivery::new(config, view(&["n0"])),
+        delivery: Delivery::new(config, node("n0"), view(&["n0"])),
         now: 0,
     };
     let request = rig.ask();
@@ -241,7 +243,7 @@ fn memory_is_bounded() {
         ..Config::default()
     };
     let mut rig = Rig {
-        delivery: Delivery::new(config, view(&["n0"])),
+        delivery: Delivery::new(config, node("n0"), view(&["n0"])),
         now: 0,
     };
     rig.ask();
@@ -257,7 +259,7 @@ fn a_room_of_many_is_asked_for_in_questions_of_bounded_size_and_each_node_gets_o
         .map(|number| account(&format!("{number:06}")))
         .collect();
     let config = Config::default();
-    let mut delivery = Delivery::new(config, view(&["n0", "n1", "n2"]));
+    let mut delivery = Delivery::new(config, node("n0"), view(&["n0", "n1", "n2"]));
     let room = Committed {
         members: members.into_iter().collect(),
         others: vec![account("removed")],

@@ -92,13 +92,15 @@ impl Shard {
             },
             ..config.home
         };
+        let mut delivery = config.delivery;
+        delivery.locations.max_accounts = share(delivery.locations.max_accounts);
         let shard = |index| Self {
             index,
             count: count as u64,
             name: name.clone(),
             lanes: Submitter::new(config.lanes, view.clone(), map.clone()),
             home: Home::new(home, name.clone(), view.clone(), map.clone()),
-            delivery: Delivery::new(config.delivery, view.clone()),
+            delivery: Delivery::new(delivery, name.clone(), view.clone()),
             registrar: (index == 0).then(|| Registrar::new(config.presence, name.clone(), view.clone(), now)),
             shared: shared.clone(),
             external_presence: config.external_presence,

@@ -94,6 +94,9 @@ impl World {
         if self.options.has_load() {
             config.home.pacing.busy_conversations = 1;
         }
+        if self.options.caches_locations() {
+            config.delivery.locations.busy_accounts = 0;
+        }
         config.home.mutations = self.options.core_mutations();
         config.home.cursor_sets = client::cursor_sets();
         config.delivery.mutations = self.options.core_mutations();

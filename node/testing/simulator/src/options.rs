@@ -22,6 +22,8 @@ pub enum Mutation {
     OtherReplica,
     /// "Nobody" is remembered.
     NobodyCached,
+    /// No lookup follows a delivery to cached sessions.
+    LocationsTrusted,
     /// A session's position begins at the message instead of the cursor.
     CursorWithoutBase,
     /// Live messages overtake the backlog.
@@ -83,12 +85,13 @@ pub enum Part {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
         Self::OtherReplica,
         Self::NobodyCached,
+        Self::LocationsTrusted,
         Self::CursorWithoutBase,
         Self::LiveBeforeBacklog,
         Self::FenceWithoutLock,
@@ -122,6 +125,7 @@ impl Mutation {
             Self::RefuseWithoutVersion => "refuse-without-version",
             Self::OtherReplica => "other-replica",
             Self::NobodyCached => "nobody-cached",
+            Self::LocationsTrusted => "locations-trusted",
             Self::CursorWithoutBase => "cursor-without-base",
             Self::LiveBeforeBacklog => "live-before-backlog",
             Self::FenceWithoutLock => "fence-without-lock",
@@ -206,6 +210,7 @@ impl Options {
             retry_in_home: self.mutation == Some(Mutation::RetryInHome),
             ask_other_replica: self.mutation == Some(Mutation::OtherReplica),
             cache_nobody: self.mutation == Some(Mutation::NobodyCached),
+            trust_locations: self.mutation == Some(Mutation::LocationsTrusted),
             ignore_cursor: self.mutation == Some(Mutation::CursorWithoutBase),
             live_before_backlog: self.mutation == Some(Mutation::LiveBeforeBacklog),
             hear_any_number: self.mutation == Some(Mutation::HearAnyNumber),
@@ -235,6 +240,11 @@ impl Options {
     /// Whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of the seeds do.
     pub(crate) fn has_load(&self) -> bool {
         self.mutation.is_none() && self.seed % 4 >= 2
+    }
+
+    /// Whether homes deliver to cached sessions, as busy ones do.
+    pub(crate) fn caches_locations(&self) -> bool {
+        self.has_load() || self.mutation == Some(Mutation::LocationsTrusted)
     }
 
     /// Whether friendships end, people are blocked and a room is private. A bug that shows without is looked for without.

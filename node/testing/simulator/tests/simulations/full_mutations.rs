@@ -47,6 +47,11 @@ fn remembering_that_nobody_is_there_is_found() {
 }
 
 #[test]
+fn trusting_cached_sessions_is_found() {
+    is_found(Mutation::LocationsTrusted, &["I4"]);
+}
+
+#[test]
 fn a_home_that_keeps_the_members_it_began_with_is_found() {
     is_found(Mutation::KeepMembers, &["I1"]);
 }
