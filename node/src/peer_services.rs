@@ -1,14 +1,15 @@
 //! What peers call on this node. Who calls is known from the connection: certificate and proof were checked before.
 
 use futures::Stream;
+use futures::future::BoxFuture;
 use std::pin::Pin;
 use std::sync::Arc;
 use tim_cluster::links::MESSAGE_BYTES_MAX;
 use tim_core::engine::PeerMessage;
-use tim_core::id::{AccountId, SessionId, ViewHash};
+use tim_core::id::{AccountId, NodeName, SessionId, ViewHash};
 use tim_node_runtime::engine::{Engine, Input};
 use tim_node_runtime::engine_task::hand_over;
-use tim_node_runtime::peers::{Peers, caller, convert, malformed};
+use tim_node_runtime::peers::{LOOKUPS_MAX, Peers, caller, convert, malformed};
 use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
 use tim_node_service::Service;
@@ -18,6 +19,8 @@ use tim_peer::online::{OnlinePart, list_reply};
 use tim_peer::{passwords, presence, relays};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::delivery_server::{Delivery, DeliveryServer};
+use tim_proto::peer::v1::exchange_request::Request as Exchanged;
+use tim_proto::peer::v1::exchange_server::{Exchange, ExchangeServer};
 use tim_proto::peer::v1::home_server::{Home, HomeServer};
 use tim_proto::peer::v1::passwords_server::{Passwords, PasswordsServer};
 use tim_proto::peer::v1::presence_server::{Presence, PresenceServer};
@@ -49,6 +52,7 @@ pub(crate) fn routes(services: &Services) -> Routes {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX),
     )
+    .add_service(ExchangeServer::new(services.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
     .add_service(PresenceServer::new(services.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
     .add_service(PasswordsServer::new(services.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
     .add_service(DeliveryServer::new(services.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
@@ -79,6 +83,106 @@ impl Home for Services {
         });
         let replies = ReceiverStream::new(answers).filter_map(|answer| convert::answer(answer).map(Ok));
         Ok(Response::new(Box::pin(replies)))
+    }
+}
+
+#[tonic::async_trait]
+impl Exchange for Services {
+    type CarryStream = Pin<Box<dyn Stream<Item = Result<peer::ExchangeReply, Status>> + Send>>;
+
+    async fn carry(
+        &self,
+        request: Request<Streaming<peer::ExchangeRequest>>,
+    ) -> Result<Response<Self::CarryStream>, Status> {
+        let (from, services) = (caller(&request)?, self.clone());
+        let requests = request.into_inner().map_while(Result::ok);
+        let lookups = requests.filter_map(move |request| services.receive(&from, request));
+        // One more than the peer sends, so that reading never waits for a lookup.
+        let replies = futures::StreamExt::buffer_unordered(lookups, LOOKUPS_MAX + 1);
+        Ok(Response::new(Box::pin(replies.map(Ok))))
+    }
+}
+
+// The stream and the calls of older nodes share these. `None` is a malformed request.
+impl Services {
+    /// Handles a request of the stream, and returns the pending reply if it is a lookup.
+    fn receive(
+        &self,
+        from: &NodeName,
+        request: peer::ExchangeRequest,
+    ) -> Option<BoxFuture<'static, peer::ExchangeReply>> {
+        let id = request.id;
+        let is_valid = match request.request {
+            Some(Exchanged::Deliver(request)) => self.receive_deliveries(request).is_some(),
+            Some(Exchanged::Relay(request)) => self.receive_relayed(request).is_some(),
+            Some(Exchanged::EndSessions(request)) => {
+                self.log_out(request);
+                true
+            }
+            Some(Exchanged::Lookup(request)) => {
+                let (engine, from) = (self.engine.clone(), from.clone());
+                return Some(Box::pin(async move {
+                    let lookup = look_up(&engine, from, request).await.ok();
+                    peer::ExchangeReply { id, lookup }
+                }));
+            }
+            None => false,
+        };
+        if !is_valid {
+            tracing::warn!(peer = %from, "dropping a malformed delivery");
+        }
+        None
+    }
+
+    /// Returns the sessions that are not on this node.
+    fn receive_deliveries(&self, request: peer::DeliverRequest) -> Option<Vec<u64>> {
+        let (pushes, traces) = convert::pushes(request)?;
+        let mut gone_sessions = Vec::new();
+        for push in pushes {
+            let session = push.session;
+            if !hand_over(&self.sessions, push, &traces) {
+                gone_sessions.push(session.0);
+            }
+        }
+        Some(gone_sessions)
+    }
+
+    /// Returns the sessions that are not on this node.
+    fn receive_relayed(&self, request: peer::RelayRequest) -> Option<Vec<u64>> {
+        let mut gone_sessions = Vec::new();
+        for mut entry in request.entries {
+            let more = std::mem::take(&mut entry.more_sessions);
+            let sessions = std::iter::once(entry.session).chain(more);
+            let relayed = Arc::new(relays::relayed(entry)?);
+            for session in sessions {
+                let relayed = SessionInput::Relayed(Arc::clone(&relayed));
+                if self.sessions.post(SessionId(session), relayed).is_err() {
+                    gone_sessions.push(session);
+                }
+            }
+        }
+        Some(gone_sessions)
+    }
+
+    fn log_out(&self, request: peer::EndSessionsRequest) {
+        for session in presence::sessions(request.sessions) {
+            // It may have ended meanwhile.
+            let _ = self.sessions.post(session, SessionInput::LogOut);
+        }
+    }
+}
+
+async fn look_up(
+    engine: &Engine,
+    from: NodeName,
+    request: peer::LookupRequest,
+) -> Result<peer::LookupReply, Status> {
+    let accounts = presence::accounts(&request.accounts).ok_or_else(malformed)?;
+    // A random request number spreads look-ups over the shards.
+    let message = PeerMessage::Lookup(random::number(), ViewHash(request.view_hash), accounts);
+    match engine.call(from, message).await {
+        Some(PeerMessage::LookupAnswer(_, lookups)) => Ok(presence::lookup_reply(lookups)),
+        _ => Err(Status::unavailable("the node is shutting down")),
     }
 }
 
@@ -140,14 +244,9 @@ impl Presence for Services {
         request: Request<peer::LookupRequest>,
     ) -> Result<Response<peer::LookupReply>, Status> {
         let from = caller(&request)?;
-        let request = request.into_inner();
-        let accounts = presence::accounts(&request.accounts).ok_or_else(malformed)?;
-        // A random request number spreads look-ups over the shards.
-        let message = PeerMessage::Lookup(random::number(), ViewHash(request.view_hash), accounts);
-        match self.engine.call(from, message).await {
-            Some(PeerMessage::LookupAnswer(_, lookups)) => Ok(Response::new(presence::lookup_reply(lookups))),
-            _ => Err(Status::unavailable("the node is shutting down")),
-        }
+        look_up(&self.engine, from, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn replicate(
@@ -214,14 +313,9 @@ impl Delivery for Services {
         request: Request<peer::DeliverRequest>,
     ) -> Result<Response<peer::DeliverReply>, Status> {
         caller(&request)?;
-        let (pushes, traces) = convert::pushes(request.into_inner()).ok_or_else(malformed)?;
-        let mut gone_sessions = Vec::new();
-        for push in pushes {
-            let session = push.session;
-            if !hand_over(&self.sessions, push, &traces) {
-                gone_sessions.push(session.0);
-            }
-        }
+        let gone_sessions = self
+            .receive_deliveries(request.into_inner())
+            .ok_or_else(malformed)?;
         Ok(Response::new(peer::DeliverReply {
             gone_sessions,
             overloaded: false,
@@ -233,18 +327,7 @@ impl Delivery for Services {
         request: Request<peer::RelayRequest>,
     ) -> Result<Response<peer::RelayReply>, Status> {
         caller(&request)?;
-        let mut gone_sessions = Vec::new();
-        for mut entry in request.into_inner().entries {
-            let more = std::mem::take(&mut entry.more_sessions);
-            let sessions = std::iter::once(entry.session).chain(more);
-            let relayed = Arc::new(relays::relayed(entry).ok_or_else(malformed)?);
-            for session in sessions {
-                let relayed = SessionInput::Relayed(Arc::clone(&relayed));
-                if self.sessions.post(SessionId(session), relayed).is_err() {
-                    gone_sessions.push(session);
-                }
-            }
-        }
+        let gone_sessions = self.receive_relayed(request.into_inner()).ok_or_else(malformed)?;
         Ok(Response::new(peer::RelayReply { gone_sessions }))
     }
 
@@ -253,10 +336,7 @@ impl Delivery for Services {
         request: Request<peer::EndSessionsRequest>,
     ) -> Result<Response<peer::EndSessionsReply>, Status> {
         caller(&request)?;
-        for session in presence::sessions(request.into_inner().sessions) {
-            // It may have ended meanwhile.
-            let _ = self.sessions.post(session, SessionInput::LogOut);
-        }
+        self.log_out(request.into_inner());
         Ok(Response::new(peer::EndSessionsReply {}))
     }
 

@@ -10,6 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "proto/tim/peer/v1/presence.proto",
         "proto/tim/peer/v1/passwords.proto",
         "proto/tim/peer/v1/delivery.proto",
+        "proto/tim/peer/v1/exchange.proto",
         "proto/tim/peer/v1/streams.proto",
         "proto/tim/peer/v1/overview.proto",
         "proto/tim/peer/v1/raft.proto",

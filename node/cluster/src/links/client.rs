@@ -11,6 +11,7 @@ use tim_core::id::NodeName;
 use tim_proto::peer::v1::coordinates_client::CoordinatesClient;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
 use tim_proto::peer::v1::directory_client::DirectoryClient;
+use tim_proto::peer::v1::exchange_client::ExchangeClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
 use tim_proto::peer::v1::overview_client::OverviewClient;
@@ -97,6 +98,13 @@ impl Link {
     /// Calls to sessions.
     pub fn delivery(&self) -> DeliveryClient<Channel> {
         DeliveryClient::new(self.channel.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The stream of deliveries and lookups.
+    pub fn exchange(&self) -> ExchangeClient<Channel> {
+        ExchangeClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }

@@ -1,41 +1,41 @@
 //! Carrying deliveries and presence to one peer.
 
+use super::exchange::{Transport, lookup_failed};
+use super::way::Way;
 use super::{ToPeer, convert};
 use crate::backlog::Backlog;
-use crate::engine::{Engine, Input};
+use crate::engine::Input;
 use crate::session::Relayed;
 use std::sync::Arc;
-use tim_cluster::links::{Link, Links};
+use tim_cluster::links::Link;
 use tim_core::engine::PeerMessage;
-use tim_core::id::{NodeName, SessionId};
+use tim_core::id::SessionId;
 use tim_peer::relays::relay_request;
 use tim_peer::{passwords, presence};
 use tim_proto::peer::v1 as peer;
+use tim_proto::peer::v1::exchange_request::Request;
 use tokio::sync::mpsc;
 
-/// Deliveries that go in one call.
+/// Deliveries that go in one request.
 const DELIVERIES_AT_ONCE: usize = 256;
-/// After the message that reaches this many bytes nothing more is relayed in one call.
+/// After the message that reaches this many bytes nothing more is relayed in one request.
 const RELAYED_BYTES_AT_ONCE: usize = 2 << 20;
 /// Presence calls to one peer that are under way at once.
 const CALLS_AT_ONCE: usize = 64;
 
-/// What a courier works with.
-#[derive(Clone)]
-pub(super) struct Way {
-    pub(super) links: Links,
-    pub(super) engine: Engine,
-    pub(super) to: NodeName,
-}
-
-/// Carries deliveries in order, everything that waits in one call, one call at a time.
+/// Carries deliveries in order, and the lookups that precede them. Everything that waits is written together.
 pub(super) async fn carry_deliveries(
     way: Way,
     mut queue: mpsc::Receiver<ToPeer>,
+    presence: mpsc::Sender<ToPeer>,
     waiting_bytes: Arc<Backlog>,
 ) {
     let mut waiting = Vec::with_capacity(DELIVERIES_AT_ONCE);
+    let mut transport: Option<Transport> = None;
     while queue.recv_many(&mut waiting, DELIVERIES_AT_ONCE).await > 0 {
+        if transport.as_ref().is_none_or(Transport::is_over) {
+            transport = Box::pin(Transport::open(&way, &presence)).await;
+        }
         let (mut delivered, mut relayed, mut sessions) = (Vec::new(), Vec::new(), Vec::new());
         for message in waiting.drain(..) {
             match message {
@@ -47,26 +47,31 @@ pub(super) async fn carry_deliveries(
                 ToPeer::Engine(PeerMessage::Evict(ended), _) => {
                     sessions.extend(ended.into_iter().map(|session| session.0));
                 }
+                ToPeer::Engine(PeerMessage::Lookup(id, view, accounts), _) => match &mut transport {
+                    Some(transport) => transport.look_up(&way, id, view, accounts).await,
+                    None => lookup_failed(&way.engine, &way.to, id),
+                },
                 _ => {}
             }
         }
         let bytes = relayed.iter().map(|(_, relayed)| relayed.content_bytes()).sum();
-        // The receivers look for what they miss by themselves.
-        if let Ok(link) = way.links.link(&way.to).await {
+        // The receivers look for what they miss by themselves, and the next heartbeat repeats an eviction.
+        if let Some(transport) = &mut transport {
             for request in convert::deliver_requests(delivered) {
-                if let Err(status) = link.delivery().deliver(request).await {
-                    tracing::debug!(peer = %way.to, %status, "a delivery did not arrive");
-                }
+                transport.send(&way.to, Request::Deliver(request)).await;
             }
-            relay(&way, &link, relayed).await;
-            end_sessions(&way, &link, sessions).await;
+            relay(&way, transport, relayed).await;
+            if !sessions.is_empty() {
+                let ended = peer::EndSessionsRequest { sessions };
+                transport.send(&way.to, Request::EndSessions(ended)).await;
+            }
         }
         waiting_bytes.give_back(bytes);
     }
 }
 
-/// In calls of a size that the other node takes.
-async fn relay(way: &Way, link: &Link, mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) {
+/// In requests of a size that the other node takes.
+async fn relay(way: &Way, transport: &mut Transport, mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) {
     while !relayed.is_empty() {
         let mut bytes = 0;
         let fitting = relayed.iter().take_while(|(_, relayed)| {
@@ -78,20 +83,7 @@ async fn relay(way: &Way, link: &Link, mut relayed: Vec<(Vec<SessionId>, Arc<Rel
         let later = relayed.split_off(fitting);
         let request = relay_request(relayed);
         relayed = later;
-        if let Err(status) = link.delivery().relay(request).await {
-            tracing::debug!(peer = %way.to, %status, "relayed messages did not arrive");
-        }
-    }
-}
-
-async fn end_sessions(way: &Way, link: &Link, sessions: Vec<u64>) {
-    if sessions.is_empty() {
-        return;
-    }
-    let ended = peer::EndSessionsRequest { sessions };
-    if let Err(status) = link.delivery().end_sessions(ended).await {
-        // The next heartbeat of the account's sessions repeats it.
-        tracing::debug!(peer = %way.to, %status, "sessions were not told to end");
+        transport.send(&way.to, Request::Relay(request)).await;
     }
 }
 

@@ -1,15 +1,19 @@
 //! To and from other nodes: couriers that carry what the engine posts.
 //!
 //! The engine never waits for a peer. Per peer there are three couriers, each with a bounded queue and its own order:
-//! lanes (one stream, both directions), deliveries (batches, one at a time, so that entries arrive in order) and
+//! lanes (one stream, both directions), deliveries and lookups (another stream, so that entries arrive in order) and
 //! presence (calls side by side). What a full queue or a broken link drops is repeated by the machines.
 
 mod caller;
 pub mod convert;
 mod couriers;
+mod exchange;
 mod lanes;
+mod stream;
+mod way;
 
 pub use caller::{caller, malformed};
+pub use exchange::LOOKUPS_MAX;
 
 use crate::backlog::Backlog;
 use crate::engine::{Engine, Input};
@@ -56,7 +60,7 @@ pub enum ToPeer {
 }
 
 /// The queues to one peer.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Courier {
     lanes: mpsc::Sender<ToPeer>,
     deliveries: mpsc::Sender<ToPeer>,
@@ -71,7 +75,7 @@ pub struct Peers {
     engine: Engine,
     /// Bytes of what is not stored that may wait for one peer.
     relayed_bytes_max: usize,
-    couriers: Mutex<HashMap<NodeName, Courier>>,
+    couriers: Mutex<HashMap<NodeName, Arc<Courier>>>,
     /// Where answers to a peer's lanes go: the stream that it has opened last.
     answers: Mutex<HashMap<NodeName, mpsc::Sender<ToPeer>>>,
 }
@@ -102,19 +106,23 @@ impl Peers {
     /// machines repeat by themselves.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
         use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
-        let queue = match &message {
+        let sent = match &message {
             ToPeer::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => {
-                self.answers.lock().get(to).cloned()
+                // A lane whose answer is lost opens anew when its time is up.
+                match self.answers.lock().get(to) {
+                    Some(queue) => queue.try_send(message),
+                    None => return,
+                }
             }
-            ToPeer::Engine(Open(..) | Submit(..), _) => Some(self.courier(to).lanes),
-            ToPeer::Engine(Deliver(_) | Evict(_), _) | ToPeer::Relay { .. } => {
-                Some(self.courier(to).deliveries)
+            ToPeer::Engine(Open(..) | Submit(..), _) => self.courier(to).lanes.try_send(message),
+            ToPeer::Engine(Deliver(_) | Evict(_) | PeerMessage::Lookup(..), _) | ToPeer::Relay { .. } => {
+                self.courier(to).deliveries.try_send(message)
             }
-            ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => Some(self.courier(to).presence),
+            ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => {
+                self.courier(to).presence.try_send(message)
+            }
         };
-        // A lane whose answer is lost opens anew when its time is up.
-        if let Some(queue) = queue
-            && let Err(error) = queue.try_send(message)
+        if let Err(error) = sent
             && let ToPeer::Engine(message, _) = error.into_inner()
         {
             self.engine.post(Input::SendFailed(to.clone(), message));
@@ -137,7 +145,7 @@ impl Peers {
         sent
     }
 
-    fn courier(&self, to: &NodeName) -> Courier {
+    fn courier(&self, to: &NodeName) -> Arc<Courier> {
         let mut couriers = self.couriers.lock();
         if let Some(courier) = couriers.get(to) {
             return courier.clone();
@@ -145,14 +153,14 @@ impl Peers {
         let (lanes, lanes_queue) = mpsc::channel(QUEUE_MAX);
         let (deliveries, deliveries_queue) = mpsc::channel(QUEUE_MAX);
         let (presence, presence_queue) = mpsc::channel(QUEUE_MAX);
-        let courier = Courier {
+        let courier = Arc::new(Courier {
             lanes,
             deliveries,
             presence,
             relayed: Arc::new(Backlog::new(self.relayed_bytes_max)),
-        };
+        });
         couriers.insert(to.clone(), courier.clone());
-        let link = couriers::Way {
+        let link = way::Way {
             links: self.links.clone(),
             engine: self.engine.clone(),
             to: to.clone(),
@@ -162,6 +170,7 @@ impl Peers {
         tokio::spawn(couriers::carry_deliveries(
             link.clone(),
             deliveries_queue,
+            courier.presence.clone(),
             relayed,
         ));
         tokio::spawn(couriers::carry_presence(link, presence_queue));

@@ -1,0 +1,204 @@
+//! The stream that carries deliveries and lookups to one peer, and the calls that replace it for older nodes.
+
+use super::ToPeer;
+use super::stream::Stream;
+use super::way::Way;
+use crate::engine::{Engine, Input};
+use futures::StreamExt;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tim_cluster::links::{CALL_TIMEOUT, Link};
+use tim_core::engine::PeerMessage;
+use tim_core::id::{AccountId, NodeName, ViewHash};
+use tim_peer::presence;
+use tim_proto::peer::v1::exchange_request::Request;
+use tim_proto::peer::v1::{ExchangeReply, ExchangeRequest};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Code;
+
+/// Most lookups in flight on one stream. Further ones fail, so a slow presence store never delays deliveries.
+pub const LOOKUPS_MAX: usize = 1_024;
+/// Requests between the send queue and the connection. Few, because each is a batch.
+const STREAM_QUEUE: usize = 4;
+
+/// How requests reach the peer.
+pub(super) enum Transport {
+    Stream(Stream<ExchangeRequest>, Arc<Lookups>),
+    /// The peer has no stream. Lookups go to the queue of presence calls.
+    Calls(Box<Link>, mpsc::Sender<ToPeer>),
+}
+
+impl Transport {
+    /// Returns `None` if the peer is unreachable.
+    pub(super) async fn open(way: &Way, presence: &mpsc::Sender<ToPeer>) -> Option<Self> {
+        let link = way.links.link(&way.to).await.ok()?;
+        let (requests, receiver) = mpsc::channel(STREAM_QUEUE);
+        let opened = link.exchange().carry(ReceiverStream::new(receiver)).await;
+        match opened {
+            Ok(replies) => {
+                let lookups = Arc::new(Lookups::new(way.engine.clone(), way.to.clone()));
+                let answers = tokio::spawn(read_replies(replies.into_inner(), Arc::clone(&lookups)));
+                Some(Self::Stream(Stream { requests, answers }, lookups))
+            }
+            Err(status) if status.code() == Code::Unimplemented => {
+                Some(Self::Calls(Box::new(link), presence.clone()))
+            }
+            Err(status) => {
+                tracing::debug!(peer = %way.to, %status, "the delivery stream did not open");
+                None
+            }
+        }
+    }
+
+    /// Whether it must be opened again. A new connection may lead to an upgraded node.
+    pub(super) fn is_over(&self) -> bool {
+        match self {
+            Self::Stream(stream, _) => stream.is_over(),
+            Self::Calls(link, _) => link.is_closed(),
+        }
+    }
+
+    /// Sends a request without a reply. One that cannot be sent within [`CALL_TIMEOUT`] is dropped.
+    pub(super) async fn send(&mut self, to: &NodeName, request: Request) {
+        let sent = match self {
+            Self::Stream(stream, _) => write(stream, 0, request).await,
+            Self::Calls(link, _) => Box::pin(call(link, request)).await,
+        };
+        if !sent {
+            tracing::debug!(peer = %to, "a delivery did not arrive");
+        }
+    }
+
+    /// Sends a lookup. The engine gets exactly one response or failure for it.
+    pub(super) async fn look_up(&mut self, way: &Way, id: u64, view: ViewHash, accounts: Vec<AccountId>) {
+        match self {
+            Self::Stream(stream, lookups) => {
+                let request = Request::Lookup(presence::lookup_request(view, &accounts));
+                if lookups.begin(id) && !write(stream, id, request).await {
+                    lookups.end(ExchangeReply { id, lookup: None });
+                }
+            }
+            Self::Calls(_, calls) => {
+                let lookup = ToPeer::Engine(PeerMessage::Lookup(id, view, accounts), Vec::new());
+                if calls.try_send(lookup).is_err() {
+                    lookup_failed(&way.engine, &way.to, id);
+                }
+            }
+        }
+    }
+}
+
+async fn write(stream: &mut Stream<ExchangeRequest>, id: u64, request: Request) -> bool {
+    let request = Some(request);
+    let sent = stream.send(ExchangeRequest { request, id });
+    tokio::time::timeout(CALL_TIMEOUT, sent).await.unwrap_or(false)
+}
+
+async fn call(link: &Link, request: Request) -> bool {
+    match request {
+        Request::Deliver(request) => link.delivery().deliver(request).await.is_ok(),
+        Request::Relay(request) => link.delivery().relay(request).await.is_ok(),
+        Request::EndSessions(request) => link.delivery().end_sessions(request).await.is_ok(),
+        Request::Lookup(_) => false,
+    }
+}
+
+async fn read_replies(mut replies: tonic::Streaming<ExchangeReply>, lookups: Arc<Lookups>) {
+    while let Some(Ok(reply)) = replies.next().await {
+        lookups.end(reply);
+    }
+    lookups.fail_all();
+}
+
+/// Reports a failed lookup to the engine, which needs only its number.
+pub(super) fn lookup_failed(engine: &Engine, to: &NodeName, id: u64) {
+    let lookup = PeerMessage::Lookup(id, ViewHash(0), Vec::new());
+    engine.post(Input::SendFailed(to.clone(), lookup));
+}
+
+/// The lookups in flight on one stream. Those that remain when it is dropped fail.
+pub(super) struct Lookups {
+    engine: Engine,
+    to: NodeName,
+    ids: Mutex<BTreeSet<u64>>,
+}
+
+impl Lookups {
+    fn new(engine: Engine, to: NodeName) -> Self {
+        let ids = Mutex::default();
+        Self { engine, to, ids }
+    }
+
+    /// Returns whether the lookup may be sent. Otherwise it has failed.
+    fn begin(&self, id: u64) -> bool {
+        let mut ids = self.ids.lock();
+        let fits = ids.len() < LOOKUPS_MAX;
+        if fits {
+            ids.insert(id);
+        } else {
+            lookup_failed(&self.engine, &self.to, id);
+        }
+        fits
+    }
+
+    fn end(&self, reply: ExchangeReply) {
+        if !self.ids.lock().remove(&reply.id) {
+            return;
+        }
+        let Some(found) = reply.lookup else {
+            return lookup_failed(&self.engine, &self.to, reply.id);
+        };
+        let answer = PeerMessage::LookupAnswer(reply.id, presence::lookups(found));
+        self.engine.post(Input::Received(self.to.clone(), answer));
+    }
+
+    fn fail_all(&self) {
+        let ids = std::mem::take(&mut *self.ids.lock());
+        for id in ids {
+            lookup_failed(&self.engine, &self.to, id);
+        }
+    }
+}
+
+impl Drop for Lookups {
+    fn drop(&mut self) {
+        self.fail_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::{Command, channel};
+    use tim_proto::peer::v1::LookupReply;
+
+    #[test]
+    fn every_lookup_ends_exactly_once() {
+        let (engine, mut inputs) = channel(1);
+        let mut ended = || {
+            let commands = std::iter::from_fn(|| inputs.0[0].try_recv().ok());
+            let outcomes = commands.map(|command| match command {
+                Command::Input(Input::Received(_, PeerMessage::LookupAnswer(id, _)), _) => (id, true),
+                Command::Input(Input::SendFailed(_, PeerMessage::Lookup(id, ..)), _) => (id, false),
+                other => panic!("{other:?}"),
+            });
+            outcomes.collect::<Vec<_>>()
+        };
+        let lookups = Lookups::new(engine, NodeName::new("n1").unwrap());
+        let limit = LOOKUPS_MAX as u64;
+        assert!((0..limit).all(|id| lookups.begin(id)));
+        assert!(!lookups.begin(limit));
+        assert_eq!(ended(), [(limit, false)]);
+
+        for (id, is_found) in [(0, true), (0, true), (1, false), (limit, true)] {
+            let lookup = is_found.then(LookupReply::default);
+            lookups.end(ExchangeReply { id, lookup });
+        }
+        assert_eq!(ended(), [(0, true), (1, false)]);
+
+        drop(lookups);
+        assert_eq!(ended(), (2..limit).map(|id| (id, false)).collect::<Vec<_>>());
+    }
+}
