@@ -29,6 +29,10 @@ class Sqlite:
         self.path = directory / "d0.db"
         self.dsn = f"sqlite:{self.path}"
 
+    def sql(self, text: str) -> None:
+        with closing(sqlite3.connect(self.path, timeout=30, isolation_level=None)) as connection:
+            connection.execute(text)
+
     def count(self, table: str) -> int:
         with closing(sqlite3.connect(self.path)) as connection:
             return int(connection.execute(f"SELECT count(*) FROM {table}").fetchone()[0])

@@ -6,6 +6,7 @@ import math
 import os
 import re
 import sqlite3
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -22,9 +23,24 @@ from .support import Figures
 ADD_FRIEND, FRIENDS, NEW_ROOM, ADD_MEMBER = 4, 5, 8, 12
 PAGE = 50
 UNREAD_MAX = 100
+LISTED_MAX = 10_000
+THREADS = 16
 TEXT = "A chat message of a typical length, which is about eighty characters or less."
 ROOM_MESSAGES = 100
 MEGABYTE = 10**6
+# Marks everything as delivered to the account with the longest list, so that its login has no backlog.
+DELIVER_ALL = """
+INSERT INTO tim_member (slot, conversation, account, class, position, version)
+SELECT slot, conversation,
+    (SELECT account FROM tim_account_conversation GROUP BY account ORDER BY count(*) DESC LIMIT 1), 0, head, 1
+FROM tim_conversation WHERE true
+ON CONFLICT (slot, conversation, account, class) DO UPDATE SET position = excluded.position
+"""
+# The rows belong to no account, so the list searches them like real ones but never decrypts them.
+ADD_READ_POSITION = """
+INSERT INTO tim_member_state (slot, conversation, account, pinned, sealed, version)
+SELECT slot, conversation, '{account}', 0, '{sealed}', 1 FROM tim_conversation WHERE true ON CONFLICT DO NOTHING
+"""
 
 
 @contextmanager
@@ -51,7 +67,7 @@ def until(what: str, is_reached: Callable[[], bool]) -> None:
 
 
 def in_parallel(work: Callable[[int], str], count: int) -> list[str]:
-    with ThreadPoolExecutor(16) as pool:
+    with ThreadPoolExecutor(THREADS) as pool:
         return list(pool.map(work, range(count)))
 
 
@@ -69,67 +85,91 @@ def latency(session: Session, samples: int, is_right: Callable[[Figures], bool],
         if not is_right(page):
             sys.exit(f"unexpected page: {json.dumps(page)[:2000]}")
     times.sort()
-    return " / ".join(f"{times[math.ceil(share * samples) - 1]:.1f}" for share in (0.5, 0.99))
+    return " / ".join(f"{times[math.ceil(share * samples) - 1]:.1f}" for share in (0.5, 0.99, 1))
 
 
-def await_listed(session: Session, token: str, count: int) -> str:
-    """Syncs until that many more conversations have been listed, and returns the token."""
-
-    def sync() -> bool:
-        nonlocal token, count
-        page = session.call("conversations", limit=100, token=token)
-        token, count = page["token"], count - len(page.get("conversations", []))
-        return count == 0 and not page["more"]
-
-    until("the conversation list", sync)
-    return token
+def synced_token(session: Session, count: int) -> str:
+    """Pages through the whole list, which must have that many conversations."""
+    page: Figures = {"token": "", "more": True}
+    while page["more"]:
+        page = session.call("conversations", limit=100, token=page["token"])
+        count -= len(page.get("conversations", []))
+    if count != 0:
+        sys.exit(f"the list lacks {count} conversations")
+    return str(page["token"])
 
 
-def request_friendships(session: Session, peers: list[str]) -> None:
-    """A friend request has no response, so the list shows when a batch is stored."""
-    token = ""
-    for start in range(0, len(peers), 100):
-        batch = peers[start : start + 100]
-        for peer in batch:
-            session.write(frame(REQUEST, {"rtype": ADD_FRIEND, "node": peer, "reqStr": ""}))
-        token = await_listed(session, token, len(batch))
+def request_friendships(site: Site, token: str, owner: str, numbers: range) -> None:
+    """Registers the peers, and sends the requests through the admin API, which takes them in parallel."""
+
+    def work(thread: int) -> str:
+        with connect(site.ports["admin"]) as connection:
+            for number in numbers[thread::THREADS]:
+                path = f"/api/v1/accounts/{owner}/roster/{register(site.ports['client'], f'peer-{number}')}"
+                connection.request("PUT", path, headers={"Authorization": f"Bearer {token}"})
+                response = connection.getresponse()
+                if (body := response.read()) or response.status != 204:
+                    sys.exit(f"the friend request failed with {response.status}: {body!r}")
+        return ""
+
+    in_parallel(work, THREADS)
 
 
-def conversation_list(options: argparse.Namespace, site: Site) -> None:
-    port, count, title = site.ports["client"], options.conversations, site.database.title
+def grow_list(options: argparse.Namespace, site: Site, token: str, owner: str, numbers: range) -> None:
+    """Only the newest page gets messages. A request reads no message of any other conversation."""
+
+    def write(index: int) -> str:
+        with closing(Session(site.ports["client"], f"peer-{numbers[-1 - index]}")) as session:
+            session.write(frame(REQUEST, {"rtype": ADD_FRIEND, "node": owner, "reqStr": ""}))
+            session.receive(MESSAGE, lambda notice: notice.get("bnType") == FRIENDS)
+            return str(session.send(direct(owner), options.unread))
+
+    request_friendships(site, token, owner, numbers)
+    in_parallel(write, PAGE)
+    site.database.sql(DELIVER_ALL)
+    for letter in "ab" if options.read_positions else "":
+        site.database.sql(ADD_READ_POSITION.format(account=letter * 16, sealed=letter * 100))
+    if not isinstance(site.database, Sqlite):
+        site.database.sql("VACUUM ANALYZE")
+
+
+def conversation_list(options: argparse.Namespace, site: Site, token: str) -> None:
+    """Grows one account's list to each size in turn. The first sample of a size meets the new conversations uncached."""
+    port, unread, sizes = site.ports["client"], min(options.unread, UNREAD_MAX), sorted(options.conversations)
+    steps = [range(before, count) for before, count in zip([0, *sizes], sizes, strict=False)]
+    if any(len(numbers) < PAGE for numbers in steps):
+        sys.exit(f"each size of --conversations must add at least {PAGE} to the one before")
     owner = register(port, "owner")
-    peers = in_parallel(lambda number: register(port, f"peer-{number}"), count)
-    with closing(Session(port, "owner")) as session:
-        request_friendships(session, peers)
 
-    def write(number: int, messages: int, accept: bool) -> str:
-        with closing(Session(port, f"peer-{number}")) as session:
-            if accept:
-                session.write(frame(REQUEST, {"rtype": ADD_FRIEND, "node": owner, "reqStr": ""}))
-                session.receive(MESSAGE, lambda notice: notice.get("bnType") == FRIENDS)
-            return str(session.send(direct(owner), messages))
+    def is_first_page(page: Figures) -> bool:
+        shown = [(one["preview"]["dataString"], one["unread"]) for one in page["conversations"]]
+        return shown == [(TEXT, unread)] * PAGE
 
-    def first_page(session: Session, unread: int) -> None:
-        expected = [(TEXT, unread)] * min(PAGE, count)
+    for numbers in steps:
+        grow_list(options, site, token, owner, numbers)
+        count, title = numbers.stop, site.database.title
+        target = f"p99 under {50 if count <= 2_000 else 100}"
+        with closing(Session(port, "owner")) as session:
+            session.catch_up()
+            result = latency(session, options.samples, is_first_page)
+            workload = f"{title}: first {PAGE} of {count:,} conversations, {unread} unread each"
+            row(f"{workload}, p50 / p99 / max, ms", result, target)
+            synced = synced_token(session, min(count, LISTED_MAX))
+            result = latency(session, options.samples, lambda page: not page.get("conversations"), token=synced)
+            row(f"{title}: unchanged sync of {count:,} conversations, p50 / p99 / max, ms", result, target)
 
-        def is_right(page: Figures) -> bool:
-            return [(one["preview"]["dataString"], one["unread"]) for one in page["conversations"]] == expected
 
-        session.catch_up()
-        # Confirmations are written in the background.
-        time.sleep(2)
-        workload = f"{title}: first {PAGE} of {count:,} conversations, {unread} unread each, p50 / p99, ms"
-        row(workload, latency(session, options.samples, is_right), "p99 under 50")
-
-    in_parallel(lambda number: write(number, options.unread, accept=True), count)
-    with closing(Session(port, "owner")) as session:
-        first_page(session, min(options.unread, UNREAD_MAX))
-        token = await_listed(session, "", count)
-        result = latency(session, options.samples, lambda page: not page.get("conversations"), token=token)
-        row(f"{title}: unchanged sync of {count:,} conversations, p50 / p99, ms", result)
-    in_parallel(lambda number: write(number, UNREAD_MAX, accept=False), min(PAGE, count))
-    with closing(Session(port, "owner")) as session:
-        first_page(session, UNREAD_MAX)
+def conversation_lists(options: argparse.Namespace, root: Path) -> None:
+    command = [str(options.node), "admin-token", "bench", "--role", "operate"]
+    made = subprocess.run(command, capture_output=True, text=True, check=True)
+    (root / "administrators.toml").write_text(made.stdout)
+    token = next(line for line in made.stderr.splitlines() if line.startswith("tim-admin-"))
+    for engine in options.databases:
+        with (
+            fresh_site(options, root, engine, f'admin.tokens_file = "{root}/administrators.toml"\n') as site,
+            serving(options, site),
+        ):
+            conversation_list(options, site, token)
 
 
 @contextmanager
@@ -228,9 +268,8 @@ def attachment_stores(options: argparse.Namespace, root: Path) -> Iterator[tuple
 
 def messenger(options: argparse.Namespace, root: Path) -> None:
     print("| Workload | Result | Target |\n|---|---|---|")
-    for engine in options.databases if "list" in options.workloads else []:
-        with fresh_site(options, root, engine) as site, serving(options, site):
-            conversation_list(options, site)
+    if "list" in options.workloads:
+        conversation_lists(options, root)
     if "rooms" in options.workloads:
         with fresh_site(options, root, "sqlite") as site, serving(options, site):
             room_writes(options, site)
