@@ -360,7 +360,9 @@ impl RoomBody for RoomProfile {}
 #[must_use]
 pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     let Operation::Room(operation) = submission.operation else {
-        return Vec::new();
+        // In a direct conversation, a row marks where the history of a reused ID begins.
+        let has_target = submission.operation.target().is_some() && submission.replicated.is_none();
+        return Vec::from_iter(has_target.then(|| submission.sender.clone()));
     };
     let mut accounts = vec![submission.sender.clone()];
     if submission.peer != submission.sender {

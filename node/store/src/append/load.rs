@@ -248,23 +248,26 @@ impl Transaction {
         Ok(rooms)
     }
 
-    /// The rows of the accounts that what is asked of rooms concerns: not of everybody in them.
+    /// Loads the member rows of the accounts that the submissions concern.
     pub(super) async fn members_of(
         &self,
         prepared: &[Prepared<'_>],
         states: &ByPlace<ConversationState>,
     ) -> Result<ByPlace<Vec<RoomMember>>, StoreError> {
         let mut keys = KeyRows::new();
-        let with_room = |place: &usize| states.get(place).is_some_and(|state| state.room.is_some());
-        for (place, one) in prepared.iter().enumerate().filter(|(place, _)| with_room(place)) {
+        for (place, one) in prepared.iter().enumerate() {
+            let Some(is_room) = states.get(&place).map(|state| state.room.is_some()) else {
+                continue;
+            };
             let mut accounts: Vec<AccountId> = one
                 .batch
                 .submissions
                 .iter()
                 .flat_map(|submission| {
+                    let presented = is_room.then(|| presented_accounts(submission));
                     concerned(submission)
                         .into_iter()
-                        .chain(presented_accounts(submission))
+                        .chain(presented.into_iter().flatten())
                 })
                 .collect();
             accounts.sort_unstable();

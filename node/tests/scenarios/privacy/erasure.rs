@@ -16,7 +16,7 @@ use tim_store::Recipient;
 use tim_wire::extension::message::{ATTACHMENT, EDIT, REACTION};
 use tim_wire::extension::{TimAttachment, TimRequest, op};
 use tim_wire::structs::business;
-use tim_wire::structs::operation::{NORMAL, REVOKE};
+use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
 use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, WireStruct as _};
 
 const FILE: &[u8] = b"the file";
@@ -337,6 +337,10 @@ async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
         );
         assert!(anna.try_call(download("otto", mid)).await.error.is_some());
         assert_eq!(scene.transfer("GET", &path).await, 403);
+        anna.send_struct(Command::BurnMessage, &direct("otto", BURN, Some(mid), ""))
+            .await;
+        let error = anna.ack(Command::BurnMessage).await.error;
+        assert_eq!(error.and_then(|error| error.code), Some(4104));
         anna.close().await;
         send(&mut otto, &direct("anna", NORMAL, None, &new)).await;
         let (mut anna, missed) = scene.login("anna").await;

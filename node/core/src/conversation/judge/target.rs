@@ -23,8 +23,15 @@ impl Judge<'_> {
         let Some(mid) = operation.target() else {
             return Ok(None);
         };
+        let is_deletion = matches!(
+            operation,
+            Operation::Delete(_) | Operation::Room(RoomOperation::Delete(_))
+        );
+        let is_inherited = |message: &KnownEntry| !is_deletion && self.predates(sender, message.seq);
+        // A room's new member may read what preceded it. In a direct conversation, that is another account's history.
         let found = self.find_message(submission, mid);
-        let is_own = found.is_some_and(|(_, message)| message.sender == *sender);
+        let found = found.filter(|(_, message)| self.state.room.is_some() || !is_inherited(message));
+        let is_own = found.is_some_and(|(_, message)| message.sender == *sender && !is_inherited(message));
         let is_member = || {
             self.members
                 .get(sender)
@@ -108,6 +115,18 @@ impl Judge<'_> {
         });
         let best = messages.min_by_key(|(has_other_author, event)| (*has_other_author, event.content));
         best.map(|(_, event)| event)
+    }
+
+    /// Returns whether an entry is certainly older than the account's part in the conversation. If it names the account's ID,
+    /// it belongs to a deleted account that had the same ID.
+    fn predates(&self, account: &AccountId, seq: Seq) -> bool {
+        let windows = self.members.get(account).map(|row| &row.windows);
+        match (&self.state.room, &self.state.replica) {
+            (None, _) => windows.is_some_and(|windows| seq <= windows.floor()),
+            (Some(_), None) => windows.is_none_or(|windows| windows.begin_after(seq)),
+            // A concurrent message can lie outside its author's windows. Replicating clusters never free an ID.
+            (Some(_), Some(_)) => false,
+        }
     }
 
     fn is_visible(&self, account: &AccountId, seq: Seq) -> bool {

@@ -522,3 +522,44 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn new_owner_of_an_id_finds_no_earlier_message() {
+    use Operation::{Burn, Delete, Edit, React, Revoke};
+    let sent = batch(
+        0,
+        vec![message("a", "b", 1), message("b", "a", 2), message("b", "a", 3)],
+    );
+    let (verdicts, state, _) = apply(&friends(), &[], &sent, 1);
+    let known = verdicts
+        .iter()
+        .map(|verdict| KnownEntry::of(stored(verdict), ContentHash::default()));
+    let known: Vec<_> = known.collect();
+    let mut mark = RoomMember::stranger(account("a"));
+    mark.windows.open(Seq(2));
+    let refusal = |operation| {
+        let found = Found {
+            targets: &known,
+            members: std::slice::from_ref(&mark),
+            ..Found::default()
+        };
+        match decide(
+            &state,
+            found,
+            &batch(1, vec![submission("a", "b", 9, operation)]),
+            2,
+        ) {
+            Decision::Apply { verdicts, .. } => match verdicts[0] {
+                Verdict::Refuse(refusal) => Some(refusal),
+                _ => None,
+            },
+            Decision::Conflict { .. } => panic!("conflict"),
+        }
+    };
+    for operation in [Revoke(Mid(1)), Edit(Mid(1)), Burn(Mid(2)), React(Mid(2))] {
+        assert_eq!(refusal(operation), Some(Refusal::NoSuchMessage), "{operation:?}");
+    }
+    for operation in [Delete(Mid(1)), Burn(Mid(3)), React(Mid(3))] {
+        assert_eq!(refusal(operation), None, "{operation:?}");
+    }
+}

@@ -570,3 +570,24 @@ fn bodies_are_read_back_and_others_refused() {
         }
     }
 }
+
+#[test]
+fn only_the_author_changes_a_message_and_not_a_later_owner_of_its_id() {
+    use RoomOperation::{Delete, Edit, Join, Leave, Message, React, Revoke};
+    let mut world = World::with_members(false);
+    let [kept, own] = ["p", "q"].map(|author| world.done(author, author, Message).mid());
+    // A deletion resets the account's row.
+    world.members.remove(&account("p"));
+    assert_eq!(world.ask("p", "p", Revoke(kept)), Err(Refusal::NotAMember));
+    world.done("p", "p", Join);
+    for operation in [Revoke(kept), Edit(kept)] {
+        assert_eq!(world.ask("p", "p", operation), Err(Refusal::NotTheirs));
+    }
+    world.done("p", "p", React(kept));
+    world.done("p", "p", Delete(kept));
+    // An author whose first window has been dropped is still the author.
+    for operation in [Leave, Join].repeat(MAX_WINDOWS) {
+        world.done("q", "q", operation);
+    }
+    world.done("q", "q", Revoke(own));
+}

@@ -82,6 +82,12 @@ impl Windows {
         windows.any(|window| window.after < seq && window.reaches(seq))
     }
 
+    /// Returns whether every window that the account has ever had begins after `seq`. `false` if one may have been dropped.
+    #[must_use]
+    pub fn begin_after(&self, seq: Seq) -> bool {
+        self.0.len() < MAX_WINDOWS && self.0.first().is_none_or(|first| first.after >= seq)
+    }
+
     /// Where a device begins that has confirmed nothing yet.
     #[must_use]
     pub fn floor(&self) -> Seq {
