@@ -26,7 +26,8 @@ pub enum Feature {
     Federation,
     /// A home's response that a request changed nothing and was not stored.
     UnchangedRequests,
-    /// Separate registers for a room's founder and managers, read positions per origin, and the sweep of registers.
+    /// Separate registers for a room's founder and managers, read positions per origin, the sweep of registers, and key epochs
+    /// that ignore outsiders.
     Convergence,
     /// Queued webhook events refer to their message instead of holding a copy of it.
     WebhookReferences,

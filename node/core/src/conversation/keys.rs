@@ -28,8 +28,16 @@ const MAX_KEY_EPOCH: u64 = (1 << 52) - 1;
 /// The order of changes does not matter, so concurrent changes in two data centres both count.
 #[must_use]
 pub fn next_key_epoch(epoch: u64, cause: &[u8]) -> u64 {
-    let step = xxhash_rust::xxh3::xxh3_64(cause) % (MAX_KEY_EPOCH - 1);
-    (epoch % MAX_KEY_EPOCH + step) % MAX_KEY_EPOCH + 1
+    (epoch % MAX_KEY_EPOCH + step(cause)) % MAX_KEY_EPOCH + 1
+}
+
+/// Undoes [`next_key_epoch`] for the same `cause`, whatever other changes came in between.
+pub(super) fn previous_key_epoch(epoch: u64, cause: &[u8]) -> u64 {
+    (epoch % MAX_KEY_EPOCH + MAX_KEY_EPOCH - 2 - step(cause)) % MAX_KEY_EPOCH + 1
+}
+
+fn step(cause: &[u8]) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(cause) % (MAX_KEY_EPOCH - 1)
 }
 
 /// An operation on keys, in either kind of conversation. Its entry is silent and has no body.
@@ -154,6 +162,7 @@ mod tests {
             let next = next_key_epoch(epoch, &one);
             prop_assert!(next != epoch && (1..=MAX_KEY_EPOCH).contains(&next));
             prop_assert_eq!(next_key_epoch(next, &other), next_key_epoch(next_key_epoch(epoch, &other), &one));
+            prop_assert_eq!(previous_key_epoch(next_key_epoch(next, &other), &one), next_key_epoch(epoch, &other));
         }
     }
 }

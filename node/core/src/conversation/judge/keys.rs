@@ -1,9 +1,12 @@
 //! The rules of encrypted conversations: which operations need the key epoch, and which change it.
 
 use super::{Allowed, Judge};
+use crate::conversation::keys::previous_key_epoch;
 use crate::conversation::{
-    Grants, KeyOperation, MemberList, Refusal, RoomBody, Standing, Submission, Write, next_key_epoch,
+    Grants, KeyOperation, MemberList, Operation, Refusal, Replication, RoomBody, RoomOperation, Standing,
+    Submission, Write, next_key_epoch,
 };
+use crate::feature::Feature;
 use crate::id::AccountId;
 
 impl Judge<'_> {
@@ -55,14 +58,43 @@ impl Judge<'_> {
         if changes {
             self.state.key_epoch = next_key_epoch(self.state.key_epoch, &submission.key.0);
         }
+        let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());
+        if let Some(row) = row.filter(|_| self.state.key_epoch != 0 && self.epoch_covers_members()) {
+            let before = self.members.get(&row.account);
+            let (epoch, account) = (self.state.key_epoch, row.account.as_bytes());
+            let was_member = before.is_some_and(|before| before.standing.is_member());
+            self.state.key_epoch = match (was_member, row.standing.is_member()) {
+                (false, true) => next_key_epoch(epoch, account),
+                (true, false) => previous_key_epoch(epoch, account),
+                _ => epoch,
+            };
+        }
+    }
+
+    /// Returns whether the epoch has a term for each present member. It then follows the merged members in any order of arrival,
+    /// so the events that an outsider can cause need not count. Federated rooms have no such events.
+    fn epoch_covers_members(&self) -> bool {
+        let is_enabled = |own: Replication<'_>| own.level.enables(Feature::Convergence);
+        let is_signed = self
+            .state
+            .replica
+            .as_ref()
+            .is_some_and(|replica| replica.is_signed);
+        self.replication.is_some_and(is_enabled) && self.state.room.is_some() && !is_signed
     }
 
     /// An event counts even if its write loses, so that the epoch does not depend on the order of arrival.
     fn changes_membership(&self, submission: &Submission, allowed: &Allowed) -> bool {
+        use RoomOperation::{Block, Join, Leave, Refuse};
+        let is_open_to_outsiders = matches!(
+            submission.operation,
+            Operation::Room(Join | Leave | Block | Refuse)
+        );
         let is_membership =
             |write: &Write| matches!(write, Write::Part(..) | Write::Banned(..) | Write::BlocksRoom(..));
         let event = self.events.last().filter(|record| record.seq > self.state.head);
         match (event, &submission.replicated) {
+            (Some(_), _) if is_open_to_outsiders && self.epoch_covers_members() => false,
             (Some(record), _) => record.header.writes.iter().any(is_membership),
             // It stands in for expired events, any of which may have changed the epoch.
             (None, Some(_)) => true,

@@ -279,3 +279,57 @@ fn first_profile_write_is_whole_for_older_versions() {
     let writes = &site.records.last().unwrap().header.writes;
     assert_eq!(writes[0], Write::Profile(Box::new(site.room().profile.clone())));
 }
+
+/// Returns a private, encrypted room of `a` with the member `b`.
+fn encrypted_room() -> Site {
+    let creation = RoomCreation {
+        id: RoomId::new("r").unwrap(),
+        private: true,
+        profile: RoomProfile::default(),
+    };
+    let mut site = Site::default().numbered(1);
+    site.submit(Submission {
+        body: creation.to_body(),
+        ..in_room(1, "a", RoomOperation::Create)
+    });
+    site.submit(in_room(2, "a", RoomOperation::Encrypt));
+    site.submit(submission(3, "a", "b", Operation::Room(RoomOperation::Pull)));
+    site
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn key_epochs_converge_and_identify_the_members(steps in steps(), is_at_level_2: bool) {
+        let mut seen = Vec::new();
+        let first = Site { is_at_level_2, ..encrypted_room() };
+        let sites = run(&first, steps, member_request, |before, _| seen.push(before.clone()));
+        prop_assert!(sites.iter().all(|site| site.state.key_epoch == sites[0].state.key_epoch));
+        let mut members = BTreeMap::new();
+        for site in seen.iter().chain(&sites) {
+            let standings: BTreeMap<_, _> = site.members.iter().map(|row| (&row.account, row.standing)).collect();
+            let present: Vec<_> = standings.into_iter().filter(|(_, standing)| standing.is_member()).collect();
+            prop_assert_eq!(&*members.entry(site.state.key_epoch).or_insert(present.clone()), &present);
+        }
+    }
+}
+
+#[test]
+fn outsider_changes_the_key_epoch_only_below_level_3() {
+    use RoomOperation::{Block, Join, Leave, Refuse};
+    for is_at_level_2 in [false, true] {
+        let mut east = Site {
+            is_at_level_2,
+            ..encrypted_room()
+        };
+        let mut west = east.numbered(2);
+        for (operation, number) in [Join, Leave, Join, Refuse, Block, Block].into_iter().zip(10..) {
+            let (before, sender) = (east.state.key_epoch, if operation == Refuse { "a" } else { "c" });
+            east.submit(submission(number, sender, "c", Operation::Room(operation)));
+            west.commit(east.events());
+            assert_eq!(east.state.key_epoch != before, is_at_level_2, "{operation:?}");
+            assert_eq!(west.state.key_epoch, east.state.key_epoch);
+        }
+    }
+}
