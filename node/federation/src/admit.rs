@@ -37,7 +37,7 @@ pub trait Context {
     /// Returns an address's row in the room.
     fn member(&self, address: &Address) -> Option<&RoomMember>;
     /// Returns the room's members and the local users that have been invited to it. While the room is being copied for a local
-    /// user, it also returns the members that the user's device names.
+    /// user, it also returns the members that the user's device names. A former member counts while it erases its own message.
     fn room_participants(&self) -> Vec<Address>;
     /// Returns the last [`Admitted::record`] of an address in this conversation. It decides who acts for the address, so
     /// that a former host's events stay valid when a log is copied.

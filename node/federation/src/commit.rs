@@ -259,7 +259,9 @@ impl Commit<'_> {
         received: Option<&'v Received>,
     ) -> View<'v> {
         let target = self.target_of(event).map(|(header, _)| header);
+        let is_own_erasure = received.is_none() && event.header.class() == Some(Class::Erase);
         View {
+            eraser: is_own_erasure.then_some(event.header.sender),
             cluster: self.identity.cluster(),
             judge,
             logged: &self.logged,
@@ -364,6 +366,8 @@ struct View<'a> {
     target: Option<(EventRef, Header)>,
     newest: Vec<Signed<HostRecord>>,
     received: Option<&'a Received>,
+    /// The sender of a local erasure, which the judge has authorised. An author need not be a member any more.
+    eraser: Option<Address>,
 }
 
 impl Context for View<'_> {
@@ -396,7 +400,7 @@ impl Context for View<'_> {
         let addresses = self.newest.iter().map(|record| record.address);
         let members = addresses.filter(|address| is_member(self.judge, address));
         let invitees = self.received.iter().flat_map(|received| &received.invitees);
-        members.chain(invitees.copied()).collect()
+        members.chain(invitees.copied()).chain(self.eraser).collect()
     }
 
     fn logged_record(&self, address: &Address) -> Option<&Signed<HostRecord>> {

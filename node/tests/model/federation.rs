@@ -1,7 +1,7 @@
 //! Runs a history on federated clusters, with cuts and wrong clocks.
 //!
 //! All users start as friends and as members of user 0's room. After each [`Fault::Heal`], the clusters agree and the acknowledged
-//! changes hold. The protocol makes two exceptions, which [`Races`] tracks.
+//! changes hold. The protocol makes one exception, which [`Races`] tracks.
 
 use crate::action::{
     Action, Chat, Device, Fault, Marker, PRIVATE, Request, RoomRequest, Setting, Step, USERS, User,
@@ -35,19 +35,17 @@ struct Races {
     /// Since the clusters last agreed: who has lost the right to write to which conversation, and who has left the room.
     restricted: BTreeSet<(User, Chat)>,
     departed: BTreeSet<User>,
-    /// Since then too: who has written to or erased which message.
+    /// Since then too: who has written to which message.
     written: Vec<(User, Marker)>,
-    erased: Vec<(User, Marker)>,
     /// Content that is concurrent with a restriction of its sender may be void on some clusters only.
     maybe_void: BTreeSet<Marker>,
-    /// A cluster without a member can no longer ship the room's events, not even erasures.
-    maybe_kept: BTreeSet<Marker>,
 }
 
 struct Run<'a> {
     checker: Checker<'a>,
     promised: Promised,
     races: Races,
+    authors: BTreeMap<Marker, User>,
     /// The users that are promised to be out of the room.
     outside: BTreeSet<User>,
     /// The founder's latest settings of the room: whether it is closed, and who is muted.
@@ -61,6 +59,7 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
         checker: Checker::new(Box::pin(start(subject, net)).await),
         promised: Promised::default(),
         races: Races::default(),
+        authors: BTreeMap::new(),
         outside: BTreeSet::new(),
         is_closed: false,
         muted: BTreeSet::new(),
@@ -73,11 +72,11 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
             Action::Fault(Fault::Heal) => {
                 (0..CLUSTERS).for_each(|site| net.reconnect(site));
                 result = Box::pin(run.await_agreement()).await;
-                if result.is_err() {
-                    break;
-                }
             }
-            _ => run.perform(marker, action).await,
+            _ => result = run.perform(marker, action).await,
+        }
+        if result.is_err() {
+            break;
         }
     }
     subject.skew(0, 0);
@@ -117,16 +116,25 @@ async fn start<'a>(subject: &'a Subject, net: &Federation) -> Driver<'a> {
 }
 
 impl Run<'_> {
-    async fn perform(&mut self, marker: Marker, action: Action) {
+    async fn perform(&mut self, marker: Marker, action: Action) -> Checked {
+        let is_due = matches!(action, Action::As(user, _, Request::Revoke(target))
+            if self.authors.get(&target) == Some(&user) && self.promised.messages.contains_key(&target));
         let is_acknowledged = self.promised.perform(&mut self.checker, marker, action).await;
+        check!(
+            is_acknowledged || !is_due,
+            "an author can always erase its message",
+            "{action:?} was refused"
+        );
         let (Action::As(user, _, request), true) = (action, is_acknowledged) else {
-            return;
+            return Ok(());
         };
         let races = &mut self.races;
         match request {
-            Request::Send(..) => races.written.push((user, marker)),
+            Request::Send(..) => {
+                self.authors.insert(marker, user);
+                races.written.push((user, marker));
+            }
             Request::Edit(target) | Request::React(target) => races.written.push((user, target)),
-            Request::Revoke(target) | Request::Burn(target) => races.erased.push((user, target)),
             Request::RemoveFriend(peer) | Request::Block(peer) => {
                 races
                     .restricted
@@ -154,6 +162,7 @@ impl Run<'_> {
             }
             _ => {}
         }
+        Ok(())
     }
 
     async fn await_agreement(&mut self) -> Checked {
@@ -161,18 +170,15 @@ impl Run<'_> {
             restricted,
             departed,
             written,
-            erased,
             mut maybe_void,
-            mut maybe_kept,
         } = std::mem::take(&mut self.races);
         let chat = |message: &Marker| self.checker.model.sent[message].0;
         let has_left = |(user, message): &(User, Marker)| chat(message) == ROOM && departed.contains(user);
         let is_racing =
             |write: &(User, Marker)| has_left(write) || restricted.contains(&(write.0, chat(&write.1)));
         maybe_void.extend(written.into_iter().filter(is_racing).map(|(_, message)| message));
-        maybe_kept.extend(erased.into_iter().filter(has_left).map(|(_, message)| message));
         maybe_void.retain(|message| self.promised.messages.contains_key(message));
-        (self.races.maybe_void, self.races.maybe_kept) = (maybe_void, maybe_kept);
+        self.races.maybe_void = maybe_void;
         let deadline = Instant::now() + PATIENCE;
         loop {
             self.checker.driver.receive().await;
@@ -283,7 +289,7 @@ impl Run<'_> {
 
     /// Every participant reads the promised messages and no others, in the same order.
     async fn compare_histories(&mut self, chat: Chat, users: &BTreeSet<User>) -> Checked {
-        let open = &self.races.maybe_void | &self.races.maybe_kept;
+        let open = self.races.maybe_void.clone();
         let messages = self.promised.messages.iter();
         let expected: BTreeMap<Marker, BTreeSet<Marker>> = messages
             .filter(|(marker, _)| self.checker.model.sent[marker].0 == chat && !open.contains(marker))

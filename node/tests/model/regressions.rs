@@ -1,14 +1,15 @@
 //! Short histories that once failed, or that the default seeds need not reach.
 
-use crate::action::Action::{Api, As, Disconnect, RegisterPush};
+use crate::action::Action::{Api, As, Disconnect, Fault, RegisterPush};
 use crate::action::Call::{AddMember, DeleteAccount, DeleteMessage, DeleteRoom, Set, Silence};
 use crate::action::Chat::{Direct, Room};
 use crate::action::Device::{Classic, Modern};
+use crate::action::Fault::{Cut, Heal};
 use crate::action::Request::{
     AddFriend, Block, Burn, Edit, In, MarkRead, MuteChat, React, Revoke, Send, Stream, Type,
 };
 use crate::action::Role::Admin;
-use crate::action::RoomRequest::{Configure, Describe, Join, Mute, Remove, SetManager};
+use crate::action::RoomRequest::{Ban, Configure, Describe, Join, Leave, Mute, Remove, SetManager};
 use crate::action::Setting::{Closed, HistoryHidden};
 use crate::action::Text::Short;
 use crate::action::{Action, Step};
@@ -138,4 +139,25 @@ async fn known_histories_hold_in_a_cluster() {
 #[tokio::test(start_paused = true)]
 async fn known_histories_hold_across_data_centers() {
     check_histories(Mode::DataCenters, &HISTORIES).await;
+}
+
+/// User 1 is its cluster's only member, and revokes its message around its departure.
+#[tokio::test(start_paused = true)]
+async fn former_members_erasure_reaches_all_clusters() {
+    let (cut, revoke) = ([Fault(Cut(0, 1)), Fault(Cut(1, 2))], As(1, Modern, Revoke(1)));
+    let (remove, ban) = (As(0, Modern, In(0, Remove(1))), As(0, Modern, In(0, Ban(1))));
+    let (edit, leave) = (As(1, Modern, Edit(1)), As(1, Modern, In(0, Leave)));
+    let histories: [&[Action]; 3] = [
+        &[cut[0], cut[1], remove, edit, revoke],
+        &[cut[0], cut[1], leave, revoke],
+        // The edit is refused, and the revocation depends on it.
+        &[cut[0], cut[1], ban, edit, Fault(Heal), revoke],
+    ];
+    let runner = Runner::start(Mode::Federation).await;
+    for actions in histories {
+        let start = [As(1, Modern, Send(Room(0), None)), Fault(Heal)];
+        let history: Vec<Step> = (1..).zip(start.iter().chain(actions).copied()).collect();
+        let result = runner.run(&history).await;
+        assert!(result.is_ok(), "{actions:?}: {result:?}");
+    }
 }

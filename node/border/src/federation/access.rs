@@ -4,10 +4,11 @@
 
 use super::Federation;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{ConversationState, Relation, Side, Standing};
+use tim_core::id::{ConversationId, Mid};
 use tim_federation::{Address, ClusterId, Conversation, Error};
 use tim_node_network::Hosts;
 use tim_store::Host;
@@ -27,6 +28,8 @@ pub(super) struct Evidence<'a> {
     pub(super) invitees: &'a [Address],
     /// The addresses that its events admit to the room.
     pub(super) admitted: Vec<Address>,
+    /// The senders and targets of the revocations that it has signed in the room.
+    pub(super) revocations: Vec<(Address, Mid)>,
 }
 
 /// A conversation that both clusters may hold.
@@ -35,7 +38,9 @@ pub(super) struct Access {
     pub(super) state: ConversationState,
     /// Whether the peer hosts the founder or a member. A peer that was only named for a copy may send events, but read nothing.
     pub(super) may_read: bool,
-    /// The participants that need not be members: the founder, an invitee, and those named for a copy.
+    /// Whether the peer is admitted only because a former member revokes its message.
+    pub(super) is_former_host: bool,
+    /// The participants that need not be members: the founder, an invitee, a revoking author, and those named for a copy.
     guests: Vec<Address>,
     /// The newest records of the addresses concerned.
     hosts: BTreeMap<Address, Host>,
@@ -65,18 +70,7 @@ impl Access {
     ) -> Result<Self, Answer> {
         let (databases, id) = (&federation.runtime.databases, conversation.id());
         let state = databases.conversation_state(&id).await.map_err(unavailable)?;
-        let (mut guests, mut members) = (Vec::new(), Vec::new());
-        match conversation {
-            Conversation::Direct(one, other) => members.extend([one, other]),
-            Conversation::Room(name) => {
-                guests.push(name.founder);
-                guests.extend(databases.copy_members(&id).await.map_err(unavailable)?);
-                if state.room.is_some() {
-                    let accounts = databases.room_accounts(&name.id(), &[Standing::MEMBER]).await;
-                    members.extend(accounts.map_err(unavailable)?.iter().filter_map(Address::of));
-                }
-            }
-        }
+        let (mut guests, members) = Box::pin(participants(federation, conversation, &state)).await?;
         let mut concerned = [
             &guests[..],
             &members[..],
@@ -86,7 +80,17 @@ impl Access {
         .concat();
         concerned.sort_unstable();
         concerned.dedup();
-        let rows = databases.hosts(&concerned).await.map_err(unavailable)?;
+        let revocations = if state.room.is_some() {
+            &evidence.revocations[..]
+        } else {
+            &[]
+        };
+        let authors = revocations.iter().map(|(author, _)| *author);
+        let wanted: BTreeSet<Address> = authors.chain(concerned.iter().copied()).collect();
+        let rows = databases
+            .hosts(&Vec::from_iter(wanted))
+            .await
+            .map_err(unavailable)?;
         let mut hosts: BTreeMap<Address, Host> = BTreeMap::new();
         hosts.extend(rows.into_iter().flatten().map(|host| (host.record.address, host)));
         let new = Box::pin(merge_records(federation, &concerned, &mut hosts, &evidence)).await?;
@@ -111,8 +115,12 @@ impl Access {
                 }
             }
         }
-        let remote = guests.iter().chain(&members).copied().find(is_remote);
-        let (local, remote) = local.zip(remote).ok_or_else(|| refused(NOT_A_HOST))?;
+        let holder = guests.iter().chain(&members).copied().find(is_remote);
+        let mut revocations = revocations.to_vec();
+        revocations.retain(|(author, _)| is_remote(author));
+        let author = Box::pin(revoking_author(federation, &id, &members, &revocations)).await?;
+        guests.extend(author);
+        let (local, remote) = local.zip(author.or(holder)).ok_or_else(|| refused(NOT_A_HOST))?;
         if !guests.is_empty() || state.relations.are_friends() || is_remote(&local) {
             federation.network.mark_known(peer);
         }
@@ -121,6 +129,7 @@ impl Access {
         Ok(Self {
             state,
             may_read,
+            is_former_host: holder.is_none(),
             guests,
             hosts,
             new,
@@ -162,6 +171,52 @@ impl Access {
         }
         Ok(())
     }
+}
+
+/// Returns the participants that need not be members, and the members.
+async fn participants(
+    federation: &Federation,
+    conversation: Conversation,
+    state: &ConversationState,
+) -> Result<(Vec<Address>, Vec<Address>), Answer> {
+    let name = match conversation {
+        Conversation::Direct(one, other) => return Ok((Vec::new(), vec![one, other])),
+        Conversation::Room(name) => name,
+    };
+    let databases = &federation.runtime.databases;
+    let (mut guests, mut members) = (vec![name.founder], Vec::new());
+    guests.extend(
+        databases
+            .copy_members(&conversation.id())
+            .await
+            .map_err(unavailable)?,
+    );
+    if state.room.is_some() {
+        let accounts = databases.room_accounts(&name.id(), &[Standing::MEMBER]).await;
+        members.extend(accounts.map_err(unavailable)?.iter().filter_map(Address::of));
+    }
+    Ok((guests, members))
+}
+
+/// Returns a sender of `revocations` that is a member, or whose target is its own message and is not erased yet. A member
+/// counts because its departure may be committed before its revocation.
+async fn revoking_author(
+    federation: &Federation,
+    room: &ConversationId,
+    members: &[Address],
+    revocations: &[(Address, Mid)],
+) -> Result<Option<Address>, Answer> {
+    for &(author, mid) in revocations {
+        if members.contains(&author) {
+            return Ok(Some(author));
+        }
+        let target = federation.runtime.databases.entry_by_mid(room, mid).await;
+        let target = target.map_err(unavailable)?;
+        if target.is_some_and(|entry| entry.kind.is_message() && entry.sender == author.account()) {
+            return Ok(Some(author));
+        }
+    }
+    Ok(None)
 }
 
 pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bool {

@@ -5,6 +5,7 @@
 
 mod batch;
 mod compare;
+mod former_hosts;
 mod prepare;
 mod requests;
 
@@ -12,6 +13,7 @@ use super::{Federation, caller};
 use crate::shared::answers::{Awaited, failure, look_for_heads};
 use crate::shared::shipments::encode_answer;
 use batch::{Batch, next_batch};
+use former_hosts::FormerHosts;
 use futures::StreamExt as _;
 use prepare::Prepared;
 use requests::OpenRequests;
@@ -42,6 +44,7 @@ pub(super) fn service(federation: &Federation) -> EventsServer<Receiver> {
     let receiver = Receiver(Arc::new(Shared {
         federation: federation.clone(),
         open_requests: OpenRequests::default(),
+        former_hosts: FormerHosts::default(),
         budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
         received: counter(&names::FEDERATION_EVENTS_RECEIVED),
     }));
@@ -53,6 +56,7 @@ pub(super) struct Receiver(Arc<Shared>);
 struct Shared {
     federation: Federation,
     open_requests: OpenRequests,
+    former_hosts: FormerHosts,
     budget: Arc<Semaphore>,
     received: Counter,
 }

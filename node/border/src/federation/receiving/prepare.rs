@@ -7,7 +7,7 @@ use crate::shared::answers::Awaited;
 use bytes::Bytes;
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{Operation, Part, Submission, Write};
-use tim_core::id::{ConversationId, Seq};
+use tim_core::id::{ConversationId, Mid, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Error, Event, MAX_OPEN_REQUESTS, RoomName, Rules};
 use tim_peer::federation::{is_ciphertext, receive};
 use tim_peer::shipments::Claim;
@@ -86,8 +86,16 @@ async fn admit(
         carried: events.iter().filter_map(Event::record).cloned().collect(),
         invitees: &claim.invitees,
         admitted: admitted.clone(),
+        revocations: revocations(events, peer),
     };
     let access = Box::pin(Access::check(federation, peer, conversation, evidence)).await?;
+    if access.is_former_host
+        && !shared
+            .former_hosts
+            .admit(conversation.id(), peer, &claim.transfers)
+    {
+        return Err(unavailable("the host of a former member has reached its limit"));
+    }
     let (is_new, mut open_requests) = (access.state.head == Seq(0), Vec::new());
     if is_new {
         let Some(first) = events.first() else {
@@ -195,6 +203,14 @@ async fn count_requests(
         }
     }
     Ok(counts)
+}
+
+/// Returns the senders and targets of the erasures that `peer` has signed.
+fn revocations(events: &[Event], peer: ClusterId) -> Vec<(Address, Mid)> {
+    let headers = events.iter().map(Event::header);
+    let own = headers.filter(|header| header.origin == peer && header.operation.erases().is_some());
+    own.filter_map(|header| Some((header.sender, header.target?.mid)))
+        .collect()
 }
 
 /// Returns the addresses that the founder's events make members, each once.
