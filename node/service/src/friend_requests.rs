@@ -34,7 +34,7 @@ impl Default for OpenRequests {
 }
 
 impl OpenRequests {
-    /// Checks that `addressee` has room for a friend request of `sender`. A blocked sender gets the same result as any other.
+    /// Checks that `addressee`, which must exist, has room for a friend request of `sender`. A blocked sender gets the same result as any other.
     pub(crate) async fn admit(
         &self,
         runtime: &Runtime,
@@ -45,22 +45,26 @@ impl OpenRequests {
         let conversation = placement::direct_conversation(sender, addressee);
         let relations = databases.conversation_state(&conversation).await?.relations;
         let is_acceptance = relations.get(Side::of(addressee, sender)) == Relation::Added;
-        if is_acceptance || sender == addressee {
+        if is_acceptance {
             return Ok(());
         }
+        let (key, value) = (
+            "limits.friend_requests_max",
+            runtime.config.limits.friend_requests_max,
+        );
         let Self { hasher, senders } = self;
         let open = if let Some(open) = senders.get(addressee) {
             open
         } else {
+            // Accounts far from the limit are not cached, so requests to them cannot evict the others.
+            if databases.listed(addressee).await?.len() < value as usize / 2 {
+                return Ok(());
+            }
             let contacts = databases.acquaintances(addressee).await?;
             let waiting = contacts.iter().filter(|contact| contact.awaits_answer());
             let counted = waiting.map(|contact| hasher.hash_one(&contact.account)).collect();
             senders.get_with(addressee.clone(), || Arc::new(Mutex::new(counted)))
         };
-        let (key, value) = (
-            "limits.friend_requests_max",
-            runtime.config.limits.friend_requests_max,
-        );
         let (mut open, sender) = (open.lock(), hasher.hash_one(sender));
         if open.len() < value as usize || open.contains(&sender) {
             open.insert(sender);

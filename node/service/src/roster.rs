@@ -34,6 +34,9 @@ impl Service {
                 self.resolve_contact(contact, operation).await?;
             }
             self.accounts.require(&peer).await?;
+            if operation == Operation::AddFriend && !from.is_administered {
+                Box::pin(self.open_requests.admit(&self.runtime, &from.account, &peer)).await?;
+            }
             list_both(&self.runtime.databases, &from.account, &peer).await?;
         }
         let mut notice = TimMessage::direct(peer.as_str(), BUSINESS);

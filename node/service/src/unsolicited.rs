@@ -7,7 +7,7 @@ use crate::relationship_rates::RelationshipRates;
 use crate::service::Service;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
-use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::conversation::RoomOperation;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::rate::Rate;
 use tim_node_runtime::clock;
@@ -52,11 +52,6 @@ impl Service {
             self.count_relationship_change(&from.account, addressee)?;
         }
         let (owner, room) = match command {
-            Command::Roster {
-                peer,
-                operation: Operation::AddFriend,
-                ..
-            } => return Box::pin(self.open_requests.admit(&self.runtime, &from.account, peer)).await,
             Command::CreateRoom { .. } => (&from.account, None),
             Command::Membership {
                 room,

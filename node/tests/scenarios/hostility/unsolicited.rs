@@ -113,6 +113,17 @@ async fn open_friend_requests_are_limited_per_addressee() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn friend_request_to_an_unknown_id_is_not_counted() {
+    let mut people = people("friend_requests_max = 1\n[accounts]\nids = \"names\"").await;
+    let mut errors = Vec::new();
+    for sender in ["alice", "bob"] {
+        people.ask(sender, ADD_ROSTER, "nobody", None).await;
+        errors.push(people.at(sender).ack(Command::Business).await.error.unwrap().code);
+    }
+    assert!(errors[0] == errors[1] && errors[1] != Some(4111), "{errors:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_presence_reaches_only_friends() {
     let mut people = people("").await;
     let to_list = Some(vec![people.id("bob")]);
