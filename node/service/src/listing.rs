@@ -8,19 +8,26 @@ use tim_store::{Listed, ListedConversation, Listing};
 
 /// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters nobody's list.
 pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &AccountId) -> Result<(), Error> {
-    let conversation = placement::direct_conversation(from, to);
-    for (owner, peer) in [(from, to), (to, from)] {
-        let what = Listed::Direct(peer.clone());
-        list(databases, owner, ListedConversation { conversation, what }).await?;
-    }
-    Ok(())
+    list_direct(databases, from, to).await?;
+    list_direct(databases, to, from).await
+}
+
+/// Lists a direct conversation for one of its accounts.
+pub(crate) async fn list_direct(
+    databases: &Databases,
+    owner: &AccountId,
+    peer: &AccountId,
+) -> Result<(), Error> {
+    let (conversation, what) = (
+        placement::direct_conversation(owner, peer),
+        Listed::Direct(peer.clone()),
+    );
+    list(databases, owner, ListedConversation { conversation, what }).await
 }
 
 /// Lists an account's conversation with itself.
 pub(crate) async fn list_own(databases: &Databases, owner: &AccountId) -> Result<(), Error> {
-    let conversation = placement::direct_conversation(owner, owner);
-    let what = Listed::Direct(owner.clone());
-    list(databases, owner, ListedConversation { conversation, what }).await
+    list_direct(databases, owner, owner).await
 }
 
 pub(crate) async fn list_room(databases: &Databases, owner: &AccountId, room: &RoomId) -> Result<(), Error> {

@@ -3,13 +3,14 @@
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
-use crate::listing::list_both;
+use crate::listing::{list_both, list_direct};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{Operation, Refusal};
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_node_runtime::databases::Acquaintance;
+use tim_store::Listed;
 use tim_wire::TimMessage;
 use tim_wire::structs::operation::BUSINESS;
 
@@ -25,6 +26,7 @@ impl Service {
         if contact.is_none() {
             self.accounts.users.refuse_friends()?;
         }
+        let mut is_silent = false;
         // An account that can be removed is in both conversation lists already.
         if operation != Operation::RemoveFriend {
             if from.account == peer {
@@ -37,11 +39,37 @@ impl Service {
             if operation == Operation::AddFriend && !from.is_administered {
                 Box::pin(self.open_requests.admit(&self.runtime, &from.account, &peer)).await?;
             }
-            list_both(&self.runtime.databases, &from.account, &peer).await?;
+            // Between addresses, a block counts as an open request.
+            if operation == Operation::BlockAccount && contact.is_none() {
+                is_silent = Box::pin(self.exceeds_block_limit(&from.account, &peer)).await?;
+            }
+            match is_silent {
+                true => list_direct(&self.runtime.databases, &from.account, &peer).await?,
+                false => list_both(&self.runtime.databases, &from.account, &peer).await?,
+            }
         }
         let mut notice = TimMessage::direct(peer.as_str(), BUSINESS);
         notice.data_string = (operation == Operation::AddFriend && !text.is_empty()).then_some(text);
-        Ok(Draft::direct(from, peer, operation, Body(Box::new(notice))))
+        let mut draft = Draft::direct(from, peer, operation, Body(Box::new(notice)));
+        draft.submission.vouched = is_silent;
+        Ok(draft)
+    }
+
+    /// Returns whether a block must stay out of the blocked account's conversation list. A block is never refused.
+    async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
+        let listed = self.runtime.databases.listed(blocked).await?;
+        let mut peers = listed.iter().filter_map(|listed| match &listed.what {
+            Listed::Direct(peer) => Some(peer),
+            Listed::Room(_) => None,
+        });
+        let limit = self.runtime.config.limits.blocks_from_non_friends_max;
+        let exceeds = peers.clone().count() >= limit as usize && peers.all(|peer| peer != blocker);
+        if exceeds {
+            self.runtime
+                .metrics
+                .limit_reached("limits.blocks_from_non_friends_max");
+        }
+        Ok(exceeds)
     }
 
     /// Returns an account's friends, from the external user database if that defines them.

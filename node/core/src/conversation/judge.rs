@@ -326,7 +326,7 @@ impl Judge<'_> {
             Operation::System => Ok(Allowed::of(EntryKind::System, relations)),
             Operation::AddFriend => add_friend(relations, sender, peer),
             Operation::RemoveFriend => remove_friend(relations, sender, peer),
-            Operation::BlockAccount => block_account(relations, sender, peer),
+            Operation::BlockAccount => block_account(relations, (sender, peer), submission.vouched),
             // An author can always revoke its message. Others learn only that they may not write here.
             Operation::Revoke(_) => on_target(EntryKind::Revoke).or_else(|_| as_sender(EntryKind::Revoke)),
             Operation::Burn(_) => as_sender(EntryKind::Burn),
@@ -467,13 +467,17 @@ fn remove_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> 
 }
 
 /// The rules of blocking (section 12, rtype 7): friendship ends on both sides; only who had nothing to do with the
-/// sender before is told.
-fn block_account(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<Allowed, Refusal> {
+/// sender before is told, unless the block `is_silent`.
+fn block_account(
+    relations: Relations,
+    (sender, peer): (&AccountId, &AccountId),
+    is_silent: bool,
+) -> Result<Allowed, Refusal> {
     if sender == peer {
         return Err(Refusal::OwnAccount);
     }
     let side = Side::of(sender, peer);
-    let kind = if relations == Relations::default() {
+    let kind = if relations == Relations::default() && !is_silent {
         EntryKind::AccountBlocked
     } else {
         EntryKind::Unannounced

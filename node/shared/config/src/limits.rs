@@ -69,6 +69,9 @@ pub struct Limits {
     /// A non-friend cannot add an account to a new room (4111) once the account has had this many, including those it has
     /// left. The account can still join by itself. 0 lets only friends add it.
     pub rooms_from_non_friends_max: u32,
+    /// Once an account has had this many direct conversations, a block by an account outside them still takes effect, but
+    /// the blocked account is not notified and its conversation list does not grow.
+    pub blocks_from_non_friends_max: u32,
     /// Maximum open friend requests to one account. Further ones fail with 4111. Each node recounts them once a minute, so
     /// requests through several nodes can exceed it briefly. The admin APIs can exceed it.
     pub friend_requests_max: u32,
@@ -126,6 +129,7 @@ impl Default for Limits {
             relationship_changes_per_minute: 100,
             rooms_per_account_max: 10_000,
             rooms_from_non_friends_max: 1_000,
+            blocks_from_non_friends_max: 1_000,
             friend_requests_max: 1_000,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,

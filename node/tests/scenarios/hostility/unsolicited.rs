@@ -3,12 +3,16 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
+use crate::support::messenger::request;
 use crate::support::people::{OPEN, People};
+use crate::support::raw::Raw;
 use std::time::Duration;
+use tim_wire::extension::op;
 use tim_wire::structs::business::{
-    ADD_ROOM, ADD_ROSTER, BLOCK_ROOM, BLOCK_ROOM_MEMBER, FRIEND, LEAVE_ROOM, PULL_ROOM, REMOVE_ROSTER,
+    ADD_ROOM, ADD_ROSTER, BLOCK_ROOM, BLOCK_ROOM_MEMBER, BLOCK_ROSTER, BLOCK_ROSTER_LIST, FRIEND, LEAVE_ROOM,
+    PULL_ROOM, REMOVE_ROSTER,
 };
-use tim_wire::{Command, TimPresence};
+use tim_wire::{Command, Encoding, TimPresence};
 
 /// Alice and Bob are friends, and Eve is a stranger to both.
 async fn people(limits: &str) -> People {
@@ -121,6 +125,36 @@ async fn friend_request_to_an_unknown_id_is_not_counted() {
         errors.push(people.at(sender).ack(Command::Business).await.error.unwrap().code);
     }
     assert!(errors[0] == errors[1] && errors[1] != Some(4111), "{errors:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
+    let mut people = people("blocks_from_non_friends_max = 1").await;
+    let (alice, bob, eve) = (people.id("alice"), people.id("bob"), people.id("eve"));
+    // Eve has no conversation yet, and Bob has one.
+    people.done("alice", BLOCK_ROSTER, &eve, None).await;
+    people.at("eve").notice(BLOCK_ROSTER).await;
+    people.done("eve", BLOCK_ROSTER, &bob, None).await;
+    people.cluster.advance(Duration::from_secs(1)).await;
+    people.hears_nothing("bob").await;
+    let blocked = people.list("eve", BLOCK_ROSTER_LIST, None).await.unwrap();
+    assert_eq!(blocked.nodelist.unwrap(), [bob]);
+
+    people.log_out("bob").await;
+    let port = people.cluster.nodes[0].client_port;
+    let mut client = Raw::messenger(port, "bob", None, Encoding::Json).await;
+    let list = client
+        .call(request(op::CONVERSATIONS))
+        .await
+        .conversations
+        .unwrap();
+    assert_eq!(
+        Vec::from_iter(list.into_iter().map(|item| item.peer)),
+        [Some(alice)]
+    );
+    client.add_friend(&eve).await;
+    let error = client.ack(Command::Business).await.error.unwrap();
+    assert_eq!(error.code, Some(4110), "{error:?}");
 }
 
 #[tokio::test(start_paused = true)]

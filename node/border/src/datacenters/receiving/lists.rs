@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::shipping::Answer;
-use tim_core::conversation::{Operation, Part, RoomOperation, SentMessages, Submission, Write};
+use tim_core::conversation::{EntryKind, Operation, Part, RoomOperation, SentMessages, Submission, Write};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::{Listed, ListedConversation, Listing};
@@ -87,8 +87,13 @@ impl Lists {
                 refused.insert(listed.conversation);
             }
         }
+        let written: BTreeSet<_> = entries
+            .iter()
+            .map(|(owner, listed)| (owner, listed.conversation))
+            .collect();
         for (_, listed) in &entries {
-            if matches!(listed.what, Listed::Direct(_)) && !refused.contains(&listed.conversation) {
+            let is_mutual = matches!(&listed.what, Listed::Direct(peer) if written.contains(&(peer, listed.conversation)));
+            if is_mutual && !refused.contains(&listed.conversation) {
                 self.listed.insert(listed.conversation, ());
             }
         }
@@ -108,8 +113,14 @@ impl Lists {
             submission.operation,
             Operation::AddFriend | Operation::BlockAccount
         );
+        // The peer of a silent block has the conversation listed already, or has reached its limit.
+        let is_silent_block = submission.operation == Operation::BlockAccount
+            && submission
+                .event()
+                .is_some_and(|(_, header)| header.kind != EntryKind::AccountBlocked);
         if changes_relation || !self.listed.contains_key(&conversation) {
-            for (owner, other) in [(sender, peer), (peer, sender)] {
+            let sides = [(sender, peer), (peer, sender)];
+            for (owner, other) in sides.into_iter().take(if is_silent_block { 1 } else { 2 }) {
                 let what = Listed::Direct(other.clone());
                 entries.insert((owner.clone(), ListedConversation { conversation, what }));
             }
