@@ -512,8 +512,13 @@ impl Operation<'_> {
         self.not_cancelled()?;
         let (mut row, by_administrator) = (self.row(self.target), *self.sender == AccountId::system());
         if !by_administrator {
-            self.above_target()?;
-            if row.is_mute_locked && row.muted_until_ms > self.found.now_ns / 1_000_000 {
+            let is_muted = row.muted_until_ms > self.found.now_ns / 1_000_000;
+            // A mute can be concurrent with a hand-over in another data centre, and no leader outranks the new founder.
+            let ends_own = self.sender == self.target && is_muted && mute.until_ms <= 0;
+            if !(ends_own && self.by_founder().is_ok()) {
+                self.above_target()?;
+            }
+            if row.is_mute_locked && is_muted {
                 return Err(Refusal::NotAllowed);
             }
         }

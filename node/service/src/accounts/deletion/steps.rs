@@ -6,9 +6,7 @@ use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::change::{Change, Scope};
-use tim_core::conversation::{
-    EventRef, Operation, Refusal, RoomBody as _, RoomMute, RoomOperation, Submission,
-};
+use tim_core::conversation::{Operation, Refusal, RoomBody as _, RoomMute, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId, Seq};
 use tim_core::placement;
 use tim_core::submit::Outcome;
@@ -115,14 +113,11 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
 /// room stays in the account's list until then, so a crash in between loses nothing.
 async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
     // The store has ended the successor's mute without an event. A data centre that receives the new founder before it
-    // deletes the old one would keep the mute.
+    // deletes the old one would keep the mute, and so would one whose mute has not arrived here yet.
     if let Some(found) = runtime.databases.room(room).await?
         && let Some(successor) = runtime.databases.room_member(room, &found.founder).await?
         && successor.standing.is_member()
         && successor.muted_until_ms == 0
-        && successor
-            .registers
-            .is_some_and(|registers| registers.muted.stamp != EventRef::default())
     {
         let unmute = (RoomOperation::Mute, RoomMute { until_ms: 0 }.to_body());
         submit_as_system(runtime, room, successor.account, unmute).await?;

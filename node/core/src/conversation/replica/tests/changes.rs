@@ -333,3 +333,27 @@ fn outsider_changes_the_key_epoch_only_below_level_3() {
         }
     }
 }
+
+#[test]
+fn founder_ends_a_mute_that_was_concurrent_with_the_hand_over() {
+    let mut east = room();
+    let mut west = east.numbered(2);
+    let mute = |number, sender, target, until_ms| Submission {
+        body: RoomMute { until_ms }.to_body(),
+        ..submission(number, sender, target, Operation::Room(RoomOperation::Mute))
+    };
+    let change = RoomChange {
+        founder: Some(account("b")),
+        ..RoomChange::default()
+    };
+    east.submit(modify(4, &east, &change));
+    west.submit(mute(5, "a", "b", i64::MAX));
+    exchange(&mut east, &mut west);
+    assert_eq!(east.row("b").muted_until_ms, i64::MAX);
+    east.submit(mute(6, "b", "b", 0));
+    east.submit(mute(7, "b", "a", i64::MAX));
+    let by_manager = east.commit(vec![mute(8, "a", "a", 0)]);
+    assert_eq!(by_manager, [Verdict::Refuse(Refusal::OwnAccount)]);
+    exchange(&mut east, &mut west);
+    assert_eq!([&east, &west].map(|site| site.row("b").muted_until_ms), [0, 0]);
+}
