@@ -18,6 +18,7 @@ pub mod account;
 mod annotation;
 pub mod append;
 pub mod attachment;
+mod backlog;
 pub mod backup;
 pub mod block;
 pub mod cursor;

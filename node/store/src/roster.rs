@@ -190,9 +190,21 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<AccountList>>, StoreError> {
+        Ok(self.lists_within(accounts, None).await?.unwrap_or_default())
+    }
+
+    /// As [`Self::lists_of`], but returns `None` if the lists together may have more than `rows_max` rows.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn lists_within(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+        rows_max: Option<usize>,
+    ) -> Result<Option<Vec<Admitted<AccountList>>>, StoreError> {
         self.transact(Access::Read, &|mut transaction| {
             Box::pin(async move {
-                let lists = transaction.lists_of(accounts).await?;
+                let lists = transaction.lists_of(accounts, rows_max).await?;
                 Ok((transaction, lists))
             })
         })
@@ -302,21 +314,27 @@ impl Transaction {
     async fn lists_of(
         &mut self,
         accounts: &[(AccountId, Epoch)],
-    ) -> Result<Vec<Admitted<AccountList>>, StoreError> {
+        rows_max: Option<usize>,
+    ) -> Result<Option<Vec<Admitted<AccountList>>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
+        let limit = rows_max.map_or_else(String::new, |rows| format!(" LIMIT {}", rows + 1));
         let query = |transaction: &Self, keys| {
             let engine = transaction.engine();
             Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
                 format!(
                     "SELECT k.place, l.conversation, l.sealed, l.listed FROM {keys} \
                      {join} tim_account_conversation l ON l.slot = k.slot AND l.account = k.account \
-                     AND l.listed IN ({CONVERSATION}, {DEVICE_CLASS})",
+                     AND l.listed IN ({CONVERSATION}, {DEVICE_CLASS}){limit}",
                     keys = key_rows(engine, &BY_ACCOUNT),
                     join = join(engine),
                 )
             })
         };
         let (rows, mut lists) = self.admit_each::<AccountList, 1>(&wanted, query).await?;
+        // Rows of refused accounts count towards the limit and are then removed, which would hide that it was reached.
+        if rows_max.is_some_and(|rows_max| rows.len() > rows_max || lists.iter().any(Result::is_err)) {
+            return Ok(None);
+        }
         for row in rows {
             let error = |error| self.database.error(error);
             let place = read::place(&row, 0).map_err(error)?;
@@ -339,6 +357,6 @@ impl Transaction {
         for list in lists.iter_mut().flatten() {
             list.conversations.sort();
         }
-        Ok(lists)
+        Ok(Some(lists))
     }
 }
