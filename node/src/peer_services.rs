@@ -113,7 +113,7 @@ impl Services {
     ) -> Option<BoxFuture<'static, peer::ExchangeReply>> {
         let id = request.id;
         let is_valid = match request.request {
-            Some(Exchanged::Deliver(request)) => self.receive_deliveries(request).is_some(),
+            Some(Exchanged::Deliver(request)) => self.receive_deliveries(from, request).is_some(),
             Some(Exchanged::Relay(request)) => self.receive_relayed(request).is_some(),
             Some(Exchanged::EndSessions(request)) => {
                 self.log_out(request);
@@ -135,8 +135,9 @@ impl Services {
     }
 
     /// Returns the sessions that are not on this node.
-    fn receive_deliveries(&self, request: peer::DeliverRequest) -> Option<Vec<u64>> {
-        let (pushes, traces) = convert::pushes(request)?;
+    fn receive_deliveries(&self, from: &NodeName, request: peer::DeliverRequest) -> Option<Vec<u64>> {
+        let (mut pushes, traces) = convert::pushes(request)?;
+        self.engine.record_pushes(from, &mut pushes);
         let mut gone_sessions = Vec::new();
         for push in pushes {
             let session = push.session;
@@ -312,9 +313,9 @@ impl Delivery for Services {
         &self,
         request: Request<peer::DeliverRequest>,
     ) -> Result<Response<peer::DeliverReply>, Status> {
-        caller(&request)?;
+        let from = caller(&request)?;
         let gone_sessions = self
-            .receive_deliveries(request.into_inner())
+            .receive_deliveries(&from, request.into_inner())
             .ok_or_else(malformed)?;
         Ok(Response::new(peer::DeliverReply {
             gone_sessions,

@@ -155,6 +155,8 @@ pub(crate) async fn environment(node: Arc<Layers>) {
         }
         node.board.observe(Place::Trust, Effect::Told, expired(&node));
         let control = node.control.status().borrow().clone();
+        let roster = control.voters.iter().chain(&control.learners);
+        node.engine.set_roster(roster.cloned().collect());
         node.board
             .observe(Place::Control, Effect::Told, outages.observe(&control, now));
         apart = cluster_secret(&node, apart, control.leader.is_some()).await;

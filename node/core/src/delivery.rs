@@ -2,11 +2,12 @@
 //!
 //! The order is commit, then look up; a session registers, then looks for undelivered messages. As both meet at
 //! one copy of the presence shard, one of them sees the other. "Nobody" is never remembered; "unknown" is asked
-//! again for a while and then left to the sessions' own search for undelivered messages.
+//! again for a while and then left to the sessions' own search for undelivered messages, which the [`Ledger`] triggers.
 //!
 //! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a later
 //! batch, and serves any other session.
 
+pub(crate) mod ledger;
 mod locations;
 mod machine;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use crate::mutation::Mutations;
 use crate::presence::Lookup;
 use crate::view::View;
 
+pub use ledger::{Ledger, SharedLedger};
 pub use locations::LocationConfig;
 pub use machine::Delivery;
 
@@ -55,6 +57,8 @@ pub struct Push {
     pub entries: Vec<Arc<Entry>>,
     /// The delivered cursor of the session's class as of the commit, where known.
     pub cursor: Option<Seq>,
+    /// Its number in the sender's [`Ledger`]. `None` within a node, and from nodes of 0.2.0.
+    pub number: Option<u64>,
 }
 
 /// What happens to the deliveries.

@@ -39,6 +39,9 @@ pub struct Mutations {
     /// A shipper counts foreign events as present at the peer without asking.
     #[cfg(debug_assertions)]
     pub no_relaying: bool,
+    /// A node ignores gaps in the numbers of the pushes that it receives.
+    #[cfg(debug_assertions)]
+    pub miss_gap: bool,
 }
 
 // A switch that lacks its `cfg` fails every release build.
@@ -73,5 +76,6 @@ switches!(
     keep_members,
     forget_echoes,
     no_relaying,
+    miss_gap,
     believe_any_frame
 );

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use crate::conversation::{Entry, SettledNotices};
 use crate::id::{ConversationId, Mid, Seq};
 use crate::mutation::Mutations;
+use crate::time::Moment;
 
 pub use backlog::offline_frame_bytes;
 pub use machine::Session;
@@ -91,6 +92,9 @@ pub enum Event {
     /// What was sent under this sync id, and what came after it, still waits for the client's connection: it cannot have been
     /// confirmed, and nothing is gained by sending it again. Given before [`Event::Timer`].
     Unwritten(u32),
+    /// The result of [`crate::delivery::Ledger::lossless_since`]. Given before [`Event::Timer`], it lets the session skip a
+    /// periodic search that is due.
+    LosslessSince(Moment),
     /// What was handed on tells that another entry has lost its content: it is not sent again.
     Erased {
         /// Of which conversation.
@@ -216,8 +220,11 @@ pub struct Config {
     /// How long a client that has asked waits for the search at most before it is told the end, in milliseconds: clients show
     /// nobody as online before that. What is found later is pushed.
     pub offline_search_ms: u64,
-    /// Undelivered messages are looked for at least this often, in milliseconds.
+    /// The interval between checks for undelivered messages, in milliseconds. A check searches the database if a push may have
+    /// been lost.
     pub check_ms: u64,
+    /// One in so many checks searches the database even without a sign of loss.
+    pub checks_per_search: u8,
     /// Wait for an answer of the database before it is asked again, in milliseconds.
     pub answer_timeout_ms: u64,
     /// Wait before a failed question is asked again, in milliseconds.
@@ -248,6 +255,7 @@ impl Default for Config {
             offline_wait_ms: 3_000,
             offline_search_ms: 5_000,
             check_ms: 60_000,
+            checks_per_search: 20,
             answer_timeout_ms: 10_000,
             retry_ms: 500,
             search_retry_max_ms: 4_000,

@@ -106,6 +106,7 @@ mod operation {
     mod databases;
     mod failures;
     mod gauges;
+    mod idle_sessions;
     mod lost_commits;
     mod network_partition;
     mod presence_store;

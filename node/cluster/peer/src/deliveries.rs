@@ -92,7 +92,11 @@ impl Parting {
             };
             let rest = push.entries.split_off(place);
             if !push.entries.is_empty() {
-                self.batch.push(push.clone());
+                // Only the last part has the number. If an earlier one is lost, the session sees the gap.
+                self.batch.push(Push {
+                    number: None,
+                    ..push.clone()
+                });
             }
             push.entries = rest;
             self.end_batch(traces.clone());
@@ -148,6 +152,7 @@ pub fn deliver_request(batches: Vec<(Vec<Push>, Traces)>) -> peer::DeliverReques
                 conversation: to_bytes(push.conversation.0),
                 entries,
                 cursor: push.cursor.map(|cursor| cursor.0),
+                number: push.number,
             });
         }
     }
@@ -177,6 +182,7 @@ pub fn pushes(request: peer::DeliverRequest) -> Option<(Vec<Push>, Traces)> {
             conversation: conversation(&push.conversation)?,
             entries: of_push?,
             cursor: push.cursor.map(Seq),
+            number: push.number,
         });
     }
     Some((pushes, traces))

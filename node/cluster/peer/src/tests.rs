@@ -221,6 +221,7 @@ fn deliveries_carry_an_entry_once() {
         conversation: lane().conversation,
         entries,
         cursor: Some(Seq(1)),
+        number: Some(session),
     };
     let sent = vec![push(1, vec![entry(2), entry(3)]), push(2, vec![entry(3)])];
     let sent_traces = vec![(MessageKey([3; 16]), trace())];
@@ -238,6 +239,7 @@ fn delivery_of_an_unknown_kind_keeps_its_place_and_is_not_shown() {
         conversation: lane().conversation,
         entries: vec![entry(2), entry(3)],
         cursor: None,
+        number: None,
     };
     let mut request = deliver_request(vec![(vec![push], Vec::new())]);
     request.entries[0].kind = 999;
@@ -263,6 +265,7 @@ fn deliveries_are_parted_into_calls_of_a_size_that_arrives() {
         conversation: lane().conversation,
         entries,
         cursor: Some(Seq(1)),
+        number: Some(session),
     };
     let (two, three, four) = (sized(2, 60), sized(3, 30), sized(4, 500));
     let batches = || {
@@ -276,6 +279,9 @@ fn deliveries_are_parted_into_calls_of_a_size_that_arrives() {
     assert_eq!(in_calls(batches(), 10_000), [batches()]);
     assert!(in_calls(Vec::new(), 100).is_empty());
     let calls = in_calls(batches(), 100);
+    let parts = calls.iter().flatten().flat_map(|(pushes, _)| pushes);
+    let numbers: Vec<_> = parts.map(|push| push.number).collect();
+    assert_eq!(numbers, [None, Some(1), Some(2), Some(3)]);
     let told = |call: &Vec<(Vec<Push>, _)>| {
         let pushes = call.iter().flat_map(|(pushes, _)| pushes);
         let told = pushes.flat_map(|push| push.entries.iter().map(|entry| (push.session.0, entry.seq.0)));

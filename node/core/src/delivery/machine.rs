@@ -18,6 +18,8 @@ use crate::view::View;
 
 /// How long the planted bug remembers "nobody", in milliseconds.
 const NOBODY_CACHE_MS: u64 = 30_000;
+/// A lookup counts as lost from this many failures on. Waiting until it is abandoned would leave too little time for a search.
+const FAILURES_BEFORE_LOSS: u32 = 4;
 
 /// One account that entries wait for.
 #[derive(Debug, Clone)]
@@ -66,6 +68,8 @@ pub struct Delivery {
     pending: usize,
     last_request: u64,
     scan_at: Option<Moment>,
+    /// See [`Self::take_loss`].
+    has_loss: bool,
     /// Only for the planted bug.
     nobody_until: BTreeMap<AccountId, Moment>,
 }
@@ -84,6 +88,7 @@ impl Delivery {
             pending: 0,
             last_request: 0,
             scan_at: None,
+            has_loss: false,
             nobody_until: BTreeMap::new(),
         }
     }
@@ -128,6 +133,11 @@ impl Delivery {
         self.pending
     }
 
+    /// Returns whether a lookup was dropped or kept failing since the last call.
+    pub(crate) fn take_loss(&mut self) -> bool {
+        std::mem::take(&mut self.has_loss)
+    }
+
     /// Changes [`Config::max_pending`].
     pub(crate) fn set_max_pending(&mut self, limit: usize) {
         self.config.max_pending = limit;
@@ -142,7 +152,9 @@ impl Delivery {
             }
             let committed = Arc::new(committed);
             for account in committed.members.iter().chain(&committed.others) {
-                if self.pending < self.config.max_pending && !self.believed_absent(now, account) {
+                if self.pending >= self.config.max_pending {
+                    self.has_loss = true;
+                } else if !self.believed_absent(now, account) {
                     self.pending += 1;
                     let committed = committed.clone();
                     let item = Item {
@@ -351,6 +363,7 @@ impl Delivery {
                 conversation: committed.conversation,
                 entries: committed.entries.iter().map(|(entry, _)| entry.clone()).collect(),
                 cursor,
+                number: None,
             });
         }
     }
@@ -359,6 +372,7 @@ impl Delivery {
     fn again(&mut self, now: Moment, items: Vec<Item>) {
         for mut item in items {
             item.asks += 1;
+            self.has_loss |= item.asks >= FAILURES_BEFORE_LOSS.min(self.config.max_asks);
             if item.asks >= self.config.max_asks {
                 self.pending -= 1;
                 continue;

@@ -1,4 +1,5 @@
 use std::collections::VecDeque;
+use std::mem::take;
 
 use super::*;
 use crate::conversation::Operation;
@@ -18,6 +19,8 @@ struct Rig {
     now: Moment,
     /// Sending fails for the messages that match.
     fails: fn(&PeerMessage) -> bool,
+    /// Whether the response to the next commit is lost.
+    loses_commits: bool,
     /// Effects for sessions, with the index of their node.
     seen: Vec<(usize, Effect)>,
 }
@@ -32,6 +35,7 @@ impl Rig {
             nodes,
             now,
             fails: |_| false,
+            loses_commits: false,
             seen: Vec::new(),
         };
         rig.wait(0);
@@ -58,6 +62,9 @@ impl Rig {
                     Effect::Load(request, _, all) => {
                         let found = vec![Load::Version(Version(0)); all.len()];
                         (at, Input::Loaded(request, Some(found)))
+                    }
+                    Effect::RunBatch(request, ..) if take(&mut self.loses_commits) => {
+                        (at, Input::BatchDone(request, BatchResult::Unknown))
                     }
                     Effect::RunBatch(request, _, batches) => {
                         (at, Input::BatchDone(request, commit(&batches)))
@@ -221,5 +228,42 @@ fn eviction_reaches_the_node_of_the_older_session() {
         rig.log_in(1 - older, "a", 2);
         rig.seen.retain(|(_, effect)| matches!(effect, Effect::Evict(_)));
         assert_eq!(rig.seen, [(older, Effect::Evict(vec![SessionId(1)]))]);
+    }
+}
+
+#[test]
+fn every_cause_of_a_missed_push_makes_both_nodes_check() {
+    let causes: [fn(&mut Rig); 6] = [
+        |_| {},
+        |rig| rig.loses_commits = true,
+        |rig| rig.fails = |message| matches!(message, PeerMessage::Lookup(..)),
+        |rig| rig.fails = |message| matches!(message, PeerMessage::Deliver(_)),
+        |rig| rig.post(0, Input::GiveUp),
+        |rig| rig.post(0, Input::View(view(&NODES))),
+    ];
+    let cases = causes.into_iter().map(|cause| (cause, 1_000));
+    for (case, (cause, max_pending)) in cases.chain([(causes[0], 0)]).enumerate() {
+        let mut config = Config::default();
+        config.delivery.max_pending = max_pending;
+        let mut rig = Rig::new(config);
+        for shards in &rig.nodes {
+            let roster = NODES.map(node).to_vec();
+            shards[0].ledger().lock().set_roster(rig.now, roster);
+        }
+        (0..8).for_each(|_| rig.wait(5_000));
+        let search = rig.now;
+        cause(&mut rig);
+        rig.chat();
+        (0..4).for_each(|_| rig.wait(1_000));
+        rig.fails = |_| false;
+        rig.wait(1_000);
+        for shards in &rig.nodes {
+            let since = shards[0].ledger().lock().lossless_since(rig.now);
+            assert_eq!(
+                since.is_some_and(|since| since <= search),
+                case == 0,
+                "case {case}"
+            );
+        }
     }
 }

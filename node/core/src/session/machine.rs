@@ -42,6 +42,8 @@ pub struct Session {
     confirmed: Option<Moment>,
     /// Something could not be handed on because the window was full.
     blocked: bool,
+    /// Some conversations wait for their fetch until others have been answered.
+    has_deferred_fetches: bool,
     /// Entries that may be unconfirmed. It begins small and grows by what the client confirms, so that a crowd that comes to a
     /// large backlog at the same moment costs memory only as fast as it reads; one that was silent begins with one.
     window: usize,
@@ -73,6 +75,7 @@ impl Session {
             heard: now,
             confirmed: None,
             blocked: false,
+            has_deferred_fetches: false,
             window,
             stopped: false,
             scan_at,
@@ -89,10 +92,8 @@ impl Session {
     /// Takes one event and appends what is to be done.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Registered => {
-                self.search.want(now);
-                self.search_if_due(now, effects);
-            }
+            Event::Registered => self.registered(now, effects),
+            Event::LosslessSince(since) => self.skip_check(now, since, effects),
             Event::Pushed {
                 conversation,
                 entries,
@@ -123,12 +124,9 @@ impl Session {
             } => {
                 self.begin_at(&position, skip);
                 self.fetched(now, position.conversation, entries, effects);
+                self.fetch_deferred(now, effects);
             }
-            Event::FetchFailed(conversation) => {
-                self.later(now, conversation, |channel| channel.fetching_until = None);
-                self.offline_without(conversation);
-                self.offline_step(now, effects);
-            }
+            Event::FetchFailed(conversation) => self.fetch_failed(now, conversation, effects),
             Event::Undelivered { positions, complete } => {
                 self.undelivered(now, &positions, complete, effects);
             }
@@ -213,6 +211,13 @@ impl Session {
     pub fn caught_up(&self) -> impl Iterator<Item = (ConversationId, Seq)> {
         let channels = self.channels.iter();
         channels.filter_map(|(conversation, channel)| Some((*conversation, channel.caught_up_at()?)))
+    }
+
+    fn fetch_failed(&mut self, now: Moment, conversation: ConversationId, effects: &mut Vec<Effect>) {
+        self.later(now, conversation, |channel| channel.fetching_until = None);
+        self.offline_without(conversation);
+        self.offline_step(now, effects);
+        self.fetch_deferred(now, effects);
     }
 
     fn stop(&mut self, now: Moment, effects: &mut Vec<Effect>) {
@@ -367,6 +372,8 @@ impl Session {
         self.search_if_due(now, effects);
         self.offline_wait_over(now, effects);
         self.send_again(now, effects);
+        // Before overdue fetches are repeated, so that a database that hangs does not hold up the others.
+        self.fetch_deferred(now, effects);
         let overdue = |moment: Option<Moment>| moment.is_some_and(|moment| moment <= now);
         let mut unread = Vec::new();
         let due: Vec<ConversationId> = self

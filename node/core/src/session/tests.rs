@@ -1,3 +1,5 @@
+mod backlog;
+mod checks;
 mod echoes;
 mod extensions;
 mod lost_commits;

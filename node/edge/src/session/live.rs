@@ -1,6 +1,7 @@
 //! The part of a connection that exists only after login.
 
 use super::deliveries::Deliveries;
+use super::reads::OpenReads;
 use super::{PendingQueue, frames, truncate};
 use crate::edge::Edge;
 use crate::outbox::Outbox;
@@ -49,6 +50,7 @@ pub(crate) struct Live {
     pub(crate) account_meter: SharedMeter,
     core: Session,
     deliveries: Deliveries,
+    reads: OpenReads,
     settled: Option<oneshot::Sender<()>>,
 }
 
@@ -84,6 +86,7 @@ impl Live {
             routes: Routes::default(),
             meter: Meter::default(),
             deliveries: Deliveries::default(),
+            reads: OpenReads::default(),
             settled: None,
             account,
         }
@@ -120,6 +123,9 @@ impl Live {
         } else if self.core.deadline().is_some_and(|deadline| deadline <= now) {
             if let Some(sync_id) = out.first_unwritten() {
                 self.handle(edge, mailbox, Event::Unwritten(sync_id), out);
+            }
+            if let Some(since) = edge.runtime.engine.lossless_since(now) {
+                self.handle(edge, mailbox, Event::LosslessSince(since), out);
             }
             self.handle(edge, mailbox, Event::Timer, out);
         }
@@ -261,7 +267,9 @@ impl Live {
         let oldest = self.core.oldest_unconfirmed();
         while let Some(event) = next {
             let mut effects = Vec::new();
+            self.reads.close(&event);
             self.core.handle(clock::now(), event, &mut effects);
+            effects.retain(|effect| self.reads.open(effect));
             for effect in effects {
                 self.effect(edge, mailbox, effect, &mut following, out);
             }
@@ -338,6 +346,7 @@ impl Live {
                 false,
             ),
             Effect::FetchUndelivered { all } => {
+                edge.runtime.metrics.session_searches.add(1, &[]);
                 edge.runtime.databases.fetch_undelivered(
                     mailbox,
                     self.account.clone(),

@@ -4,6 +4,7 @@ mod deliveries;
 pub(crate) mod frames;
 mod live;
 mod pending;
+mod reads;
 mod truncate;
 
 pub(crate) use live::Live;

@@ -9,12 +9,14 @@ use tim_catalogue::Report;
 use tim_core::conversation::{Entry, Windows};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::session::{self, Event};
-use tim_store::{Annotated, HistoryQuery, PositionQuery};
+use tim_store::{Admitted, Annotated, HistoryQuery, Position, PositionQuery};
 
 /// Fetches that run at once per database.
 pub(super) const FETCH_WORKERS: usize = 4;
-/// Fetches that one worker takes: each is a query of its own.
-const FETCHES_AT_ONCE: usize = 8;
+/// Fetches that share one statement for their positions and one for their entries.
+const FETCHES_AT_ONCE: usize = 64;
+/// Most entries in that statement.
+const ENTRIES_PER_QUERY_MAX: usize = 1_024;
 /// Messages on a page of history, in bytes: what waits for one connection, and what JSON clients get in one frame.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
@@ -28,6 +30,17 @@ pub(super) struct FetchJob {
     pub(super) epoch: Epoch,
     after: Option<Seq>,
     limit: u32,
+}
+
+impl FetchJob {
+    fn reader<'a>(&'a self, position: &'a Position) -> Reader<'a> {
+        Reader {
+            conversation: &self.conversation,
+            epoch: self.epoch,
+            account: &self.account,
+            position,
+        }
+    }
 }
 
 /// Tells a session; it may have ended.
@@ -66,34 +79,71 @@ impl Databases {
         let queue = Arc::clone(&self.queues(&name).fetches);
         queue.add(job, Duration::ZERO, FETCHES_AT_ONCE, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
-            async move {
-                for job in jobs {
-                    let event = Box::pin(databases.fetch(&name, &job)).await;
-                    tell(
-                        &job.mailbox,
-                        event.unwrap_or(Event::FetchFailed(job.conversation)),
-                    );
-                }
-            }
+            async move { Box::pin(databases.fetch_all(&name, &jobs)).await }
         });
     }
 
-    async fn fetch(&self, name: &DatabaseName, job: &FetchJob) -> Option<Event> {
+    async fn fetch_all(&self, name: &DatabaseName, jobs: &[FetchJob]) {
+        let mut prefetched = Box::pin(self.prefetch(name, jobs)).await.into_iter().flatten();
+        for job in jobs {
+            let event = match prefetched.next() {
+                Some((Ok(position), page)) => Box::pin(self.fetch(name, job, position, page)).await,
+                Some((Err(_), _)) => {
+                    self.need_map.notify_one();
+                    None
+                }
+                None => None,
+            };
+            tell(
+                &job.mailbox,
+                event.unwrap_or(Event::FetchFailed(job.conversation)),
+            );
+        }
+    }
+
+    /// Returns the position of each job, and as much of its first page as one statement for all of them yields.
+    async fn prefetch(
+        &self,
+        name: &DatabaseName,
+        jobs: &[FetchJob],
+    ) -> Option<Vec<(Admitted<Position>, Vec<Entry>)>> {
         if self.troubles.refuses_reads(name, crate::clock::now()) {
             return None;
         }
         let database = self.store.database(name).ok()?;
-        let query = PositionQuery {
+        let query = |job: &FetchJob| PositionQuery {
             conversation: job.conversation,
             epoch: job.epoch,
             account: job.account.clone(),
         };
-        let result = database.positions(&[query]).await;
+        let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
+        let result = database.positions(&queries).await;
         self.note(name, &result, false);
-        let Some(Ok(position)) = result.ok()?.into_iter().next() else {
-            self.need_map.notify_one();
+        let positions = result.ok()?;
+        let share = (ENTRIES_PER_QUERY_MAX / jobs.len().max(1)) as u64;
+        let mut ranges = Vec::with_capacity(jobs.len());
+        for (job, position) in jobs.iter().zip(&positions) {
+            let known = position.as_ref().ok().zip(job.after);
+            let page = known.and_then(|(position, after)| job.reader(position).first_page(after, job.limit));
+            let (after, count) = page.unwrap_or((Seq(0), 0));
+            ranges.push((job.conversation, job.epoch, after, count.min(share)));
+        }
+        let result = database.first_entries(&ranges).await;
+        self.note(name, &result, false);
+        Some(positions.into_iter().zip(result.ok()?).collect())
+    }
+
+    async fn fetch(
+        &self,
+        name: &DatabaseName,
+        job: &FetchJob,
+        position: Position,
+        prefetched: Vec<Entry>,
+    ) -> Option<Event> {
+        if self.troubles.refuses_reads(name, crate::clock::now()) {
             return None;
-        };
+        }
+        let database = self.store.database(name).ok()?;
         // In a room, the head is the last entry that the account sees, which a session may have passed.
         if position.windows.is_none() && job.after.is_some_and(|after| after > position.head) {
             return Some(commits_lost(name, job.conversation));
@@ -103,13 +153,8 @@ impl Databases {
             None => Box::pin(self.begins_at(name, job, &position)).await?,
         };
         let from = job.after.unwrap_or(cursor);
-        let reader = Reader {
-            conversation: &job.conversation,
-            epoch: job.epoch,
-            account: &job.account,
-            position: &position,
-        };
-        let result = reader.read(&database, from, job.limit).await;
+        let reader = job.reader(&position);
+        let result = reader.read(&database, from, job.limit, prefetched).await;
         self.note(name, &result, false);
         let Next {
             nothing_until,

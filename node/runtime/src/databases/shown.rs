@@ -40,8 +40,26 @@ pub(super) struct Next {
 }
 
 impl Reader<'_> {
-    /// The next entries behind `from`, of which at most `limit` are shown to the account.
-    pub(super) async fn read(&self, database: &Database, from: Seq, limit: u32) -> Result<Next, StoreError> {
+    /// Returns the entry after which [`Self::read`] begins and the length of its first page, if both follow from the position.
+    pub(super) fn first_page(&self, from: Seq, limit: u32) -> Option<(Seq, u64)> {
+        let shown = self.shown_behind(from, &QuietRuns::default());
+        let count = shown
+            .until
+            .min(self.position.head)
+            .0
+            .saturating_sub(shown.after.0);
+        (count > 0 && !self.needs_quiet_runs(from)).then_some((shown.after, count.min(limit.into())))
+    }
+
+    /// The next entries behind `from`, of which at most `limit` are shown to the account. `prefetched` is a prefix of
+    /// [`Self::first_page`], and saves a query unless it is empty.
+    pub(super) async fn read(
+        &self,
+        database: &Database,
+        from: Seq,
+        limit: u32,
+        prefetched: Vec<Entry>,
+    ) -> Result<Next, StoreError> {
         let quiet = self.quiet_runs(database, from).await?;
         let shown = self.shown_behind(from, &quiet);
         let mut next = Next {
@@ -51,7 +69,10 @@ impl Reader<'_> {
         if shown.until <= shown.after {
             return Ok(next);
         }
-        next.entries = self.page(database, shown, limit).await?;
+        next.entries = match prefetched.is_empty() {
+            true => self.page(database, shown, limit).await?,
+            false => self.visible(database, shown, prefetched).await?,
+        };
         let is_gap = match next.entries.first() {
             Some(first) => first.seq > shown.after.next(),
             None => self.position.head > shown.after,
@@ -177,7 +198,17 @@ impl Reader<'_> {
             limit,
             max_bytes: PAGE_BYTES_MAX,
         };
-        let mut entries = database.entries_after(query).await?;
+        let entries = database.entries_after(query).await?;
+        self.visible(database, shown, entries).await
+    }
+
+    /// Removes from stored entries everything that the account must not see.
+    async fn visible(
+        &self,
+        database: &Database,
+        shown: Shown,
+        mut entries: Vec<Entry>,
+    ) -> Result<Vec<Entry>, StoreError> {
         entries.retain(|entry| entry.seq <= shown.until);
         self.erase_answered(database, &mut entries).await?;
         self.erase_edited_later(database, &mut entries).await?;
@@ -204,13 +235,16 @@ impl Reader<'_> {
 
     /// What of a room can be left out without reading it.
     async fn quiet_runs(&self, database: &Database, from: Seq) -> Result<QuietRuns, StoreError> {
-        let is_far = self.position.head.0.saturating_sub(from.0) > READ_ALL_MAX;
-        if self.position.windows.is_none() || !is_far {
+        if !self.needs_quiet_runs(from) {
             return Ok(QuietRuns::default());
         }
         database
             .quiet_runs(self.conversation, self.epoch, self.account)
             .await
+    }
+
+    fn needs_quiet_runs(&self, from: Seq) -> bool {
+        self.position.windows.is_some() && self.position.head.0.saturating_sub(from.0) > READ_ALL_MAX
     }
 
     fn shown_behind(&self, from: Seq, quiet: &QuietRuns) -> Shown {

@@ -2,30 +2,34 @@
 //!
 //! A database that is away costs only what it holds: the others' answers are told, and the session asks again.
 
+use super::Databases;
 use super::reads::tell;
-use super::{Databases, SESSIONS_PER_QUERY_MAX};
 use crate::session::Mailbox;
 use futures::future::join_all;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::placement;
 use tim_core::session::{Event, Position};
+use tim_store::roster::AccountList;
 use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, StoreError};
 
 /// Searches that run at once per database.
 pub(super) const UNDELIVERED_WORKERS: usize = 2;
 /// Wait for more logins before lists are read.
 const GATHER: Duration = Duration::from_millis(2);
-/// The same for sessions that only look once more, as each does every minute and after a change of view: of 15,000 that are idle
+/// The same for sessions that only look once more, as each does after a lost push or a change of view: of 15,000 that are idle
 /// each would be a query of its own otherwise.
 const GATHER_CHECKS: Duration = Duration::from_millis(200);
 /// A database that says nothing for so long is left out: clients wait for the end of their offline messages.
 const POSITIONS_LIMIT: Duration = Duration::from_secs(3);
 /// Most conversations in one statement, so that it ends well within that limit.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 4_096;
+/// Most searches that share their statements.
+const SEARCHES_AT_ONCE: usize = 64;
+/// Most rows of several accounts' lists in one statement. A single list is always read whole.
+const LIST_ROWS_MAX: usize = 16_384;
 
 /// A session that looks for undelivered messages.
 #[derive(Debug)]
@@ -93,10 +97,6 @@ impl Databases {
         all: bool,
         caught_up: Vec<(ConversationId, Seq)>,
     ) {
-        // A session asks again when it has waited too long. In a wave of logins, that would lengthen the queue without end.
-        if mailbox.awaits_search.swap(true, Ordering::AcqRel) {
-            return;
-        }
         let (name, epoch) = self.place(account.as_bytes());
         let job = UndeliveredJob {
             mailbox: Arc::clone(mailbox),
@@ -113,31 +113,45 @@ impl Databases {
             false => (&queues.checks, GATHER_CHECKS),
         };
         let queue = Arc::clone(queue);
-        queue.add(job, gather, SESSIONS_PER_QUERY_MAX, move |jobs| {
+        queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move { Box::pin(databases.undelivered(&name, jobs)).await }
         });
     }
 
-    async fn undelivered(&self, name: &DatabaseName, jobs: Vec<UndeliveredJob>) {
-        for job in &jobs {
-            job.mailbox.awaits_search.store(false, Ordering::Release);
-        }
-        let accounts: Vec<(AccountId, Epoch)> =
-            jobs.iter().map(|job| (job.account.clone(), job.epoch)).collect();
-        let lists = match self.store.database(name) {
-            Ok(database) => {
-                let result = database.lists_of(&accounts).await;
-                self.note(name, &result, false);
-                result.ok()
+    /// Runs the searches in groups whose lists fit into one statement.
+    async fn undelivered(&self, name: &DatabaseName, mut jobs: Vec<UndeliveredJob>) {
+        let mut count = jobs.len();
+        while !jobs.is_empty() {
+            count = count.min(jobs.len());
+            let accounts = jobs[..count].iter().map(|job| (job.account.clone(), job.epoch));
+            let accounts: Vec<(AccountId, Epoch)> = accounts.collect();
+            let Ok(database) = self.store.database(name) else {
+                break;
+            };
+            let rows_max = (count > 1).then_some(LIST_ROWS_MAX);
+            let result = database.lists_within(&accounts, rows_max).await;
+            self.note(name, &result, false);
+            match result {
+                Ok(Some(lists)) => {
+                    let group = jobs.drain(..count).collect();
+                    Box::pin(self.search_lists(name, group, lists)).await;
+                }
+                Ok(None) => count = count.div_ceil(4),
+                Err(_) => break,
             }
-            Err(_) => None,
-        };
-        let Some(lists) = lists else {
-            return jobs
-                .iter()
-                .for_each(|job| tell(&job.mailbox, Event::UndeliveredFailed));
-        };
+        }
+        for job in jobs {
+            tell(&job.mailbox, Event::UndeliveredFailed);
+        }
+    }
+
+    async fn search_lists(
+        &self,
+        name: &DatabaseName,
+        jobs: Vec<UndeliveredJob>,
+        lists: Vec<Admitted<AccountList>>,
+    ) {
         let mut searches = Vec::with_capacity(jobs.len());
         // One query per database that holds any of the conversations, whoever they are of.
         let mut queries: HashMap<DatabaseName, Vec<(usize, PositionQuery)>> = HashMap::new();

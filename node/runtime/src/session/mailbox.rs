@@ -13,8 +13,6 @@ pub struct Mailbox {
     inner: Mutex<Inner>,
     /// A timer has rung; kept apart so that ringing allocates nothing.
     rung: AtomicBool,
-    /// A search for undelivered messages is queued and has not started.
-    pub(crate) awaits_search: AtomicBool,
 }
 
 #[derive(Debug, Default)]

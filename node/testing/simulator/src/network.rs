@@ -13,6 +13,8 @@ use crate::world::World;
 /// do. Longer than most look-ups after a login, far shorter than what repairs a registry.
 const LATE_CHANGES: u32 = 20;
 const LATE_MAX: u64 = SECOND;
+/// The share of deliveries that are lost without any other fault.
+const LOST_DELIVERIES: f64 = 0.01;
 
 /// One direction of a link.
 #[derive(Debug, Clone, Copy, Default)]
@@ -106,6 +108,10 @@ impl World {
         }
         if unreachable || (self.storm && self.chance(0.03)) {
             return;
+        }
+        let has_entries = matches!(&message, PeerMessage::Deliver(pushes) if !pushes[0].entries.is_empty());
+        if has_entries && self.options.has_lost_deliveries() && self.chance(LOST_DELIVERIES) {
+            return self.checker.trouble(self.now, self.now + MILLISECOND);
         }
         let boot = self.nodes[to].boot;
         let latency = self.latency(from, to) + self.lag(&message);

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::Rng;
+use tim_core::delivery::SharedLedger;
 use tim_core::engine::{self, Input, Shard};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Seq, SessionId};
 use tim_core::session::{Position, Session};
@@ -72,6 +73,7 @@ pub(crate) struct Node {
     pub(crate) skew_ns: i64,
     pub(crate) view: Arc<View>,
     workers: Vec<Worker>,
+    ledger: SharedLedger,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
     /// Which text a submission under way is.
     pub(crate) tags: BTreeMap<MessageKey, u64>,
@@ -105,11 +107,14 @@ impl World {
         // Nodes differ in their number of shards, and a restart changes it.
         let (count, seed) = (1 + (index + boot as usize) % 3, self.random.random());
         let shards = Shard::all(count, &config, &self.names[index], &view, &self.map, now, seed);
+        let ledger = shards[0].ledger().clone();
+        ledger.lock().set_roster(now, self.names.clone());
         Node {
             boot,
             status: Status::Up,
             stopped_at: 0,
             skew_ns: self.random.random_range(-2_000_000_000..2_000_000_000),
+            ledger,
             workers: shards.into_iter().map(Worker::from).collect(),
             view,
             sessions: BTreeMap::new(),

@@ -24,6 +24,8 @@ pub enum Mutation {
     NobodyCached,
     /// No lookup follows a delivery to cached sessions.
     LocationsTrusted,
+    /// A node ignores gaps in the numbers of its deliveries.
+    MissedGap,
     /// A session's position begins at the message instead of the cursor.
     CursorWithoutBase,
     /// Live messages overtake the backlog.
@@ -85,13 +87,14 @@ pub enum Part {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
         Self::OtherReplica,
         Self::NobodyCached,
         Self::LocationsTrusted,
+        Self::MissedGap,
         Self::CursorWithoutBase,
         Self::LiveBeforeBacklog,
         Self::FenceWithoutLock,
@@ -126,6 +129,7 @@ impl Mutation {
             Self::OtherReplica => "other-replica",
             Self::NobodyCached => "nobody-cached",
             Self::LocationsTrusted => "locations-trusted",
+            Self::MissedGap => "missed-gap",
             Self::CursorWithoutBase => "cursor-without-base",
             Self::LiveBeforeBacklog => "live-before-backlog",
             Self::FenceWithoutLock => "fence-without-lock",
@@ -211,6 +215,7 @@ impl Options {
             ask_other_replica: self.mutation == Some(Mutation::OtherReplica),
             cache_nobody: self.mutation == Some(Mutation::NobodyCached),
             trust_locations: self.mutation == Some(Mutation::LocationsTrusted),
+            miss_gap: self.mutation == Some(Mutation::MissedGap),
             ignore_cursor: self.mutation == Some(Mutation::CursorWithoutBase),
             live_before_backlog: self.mutation == Some(Mutation::LiveBeforeBacklog),
             hear_any_number: self.mutation == Some(Mutation::HearAnyNumber),
@@ -266,6 +271,12 @@ impl Options {
     #[must_use]
     pub(crate) fn has_lagging_replicas(&self) -> bool {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
+    }
+
+    /// Whether single deliveries are lost in quiet times, when no other fault makes sessions search.
+    pub(crate) fn has_lost_deliveries(&self) -> bool {
+        self.mutation
+            .map_or(self.seed % 2 == 1, |mutation| mutation == Mutation::MissedGap)
     }
 
     /// Whether ranges are split, moved and merged during the chat. Other planted bugs are looked for without that.

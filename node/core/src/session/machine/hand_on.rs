@@ -6,6 +6,7 @@ use smallvec::smallvec;
 
 use crate::conversation::Entry;
 use crate::id::{ConversationId, Seq};
+use crate::session::conversation::Channel;
 use crate::session::machine::Session;
 use crate::session::{Effect, Position};
 use crate::time::Moment;
@@ -135,9 +136,16 @@ impl Session {
         self.schedule(until);
     }
 
-    /// [`Self::pump`] for every conversation that has something to hand on.
+    /// [`Self::pump`] for every conversation that has something to hand on. Starts no more fetches than the window has room
+    /// for, because further entries would be discarded and read again.
     pub(super) fn pump_all(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        self.blocked = false;
+        (self.blocked, self.has_deferred_fetches) = (false, false);
+        let is_running = |channel: &Channel| channel.fetching_until.is_some_and(|until| until > now);
+        let mut running = self
+            .channels
+            .values()
+            .filter(|channel| is_running(channel))
+            .count();
         let behind: Vec<ConversationId> = self
             .channels
             .iter()
@@ -145,7 +153,21 @@ impl Session {
             .map(|(conversation, _)| *conversation)
             .collect();
         for conversation in behind {
+            if running > 0 && running >= self.room() {
+                self.has_deferred_fetches = true;
+                return;
+            }
+            let before = effects.len();
             self.pump(now, conversation, effects);
+            let is_fetch = |effect: &Effect| matches!(effect, Effect::FetchEntries { .. });
+            running += usize::from(effects[before..].iter().any(is_fetch));
+        }
+    }
+
+    /// Continues where [`Self::pump_all`] stopped.
+    pub(super) fn fetch_deferred(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        if self.has_deferred_fetches {
+            self.pump_all(now, effects);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::conversation::Entry;
-use crate::id::ConversationId;
+use crate::id::{ConversationId, Seq};
 use crate::session::Effect;
 use crate::session::backlog::{Offline, Sending};
 use crate::session::machine::Session;
@@ -65,27 +65,33 @@ impl Session {
         if sending.awaiting || self.stopped {
             return;
         }
-        while !sending.is_full
-            && sending.batch.len() < self.config.offline_batch
-            && let Some(conversation) = sending.queue.front().copied()
-        {
-            let channel = self.channels.entry(conversation).or_default();
-            if !channel.has_backlog() {
-                sending.queue.pop_front();
-                continue;
+        let has_backlog = |id: &ConversationId| self.channels.get(id).is_some_and(|one| one.has_backlog());
+        while sending.queue.front().is_some_and(|front| !has_backlog(front)) {
+            sending.queue.pop_front();
+        }
+        let mut room = self.config.offline_batch.saturating_sub(sending.batch.len()) as u64;
+        if !sending.is_full && room > 0 && !sending.queue.is_empty() {
+            // All conversations that the batch has room for are fetched together, so that one statement can read them.
+            for &conversation in &sending.queue {
+                let channel = self.channels.get_mut(&conversation);
+                let Some(channel) = channel.filter(|channel| channel.has_backlog()) else {
+                    continue;
+                };
+                if channel.fetching_until.is_none() && channel.retry_at.is_none() {
+                    channel.fetching_until = Some(until);
+                    effects.push(Effect::FetchEntries {
+                        conversation,
+                        after: channel.position,
+                        limit: u32::try_from(room).unwrap_or(u32::MAX),
+                    });
+                }
+                let backlog = |position: Seq| channel.backlog_until.0 - position.0;
+                room = room.saturating_sub(channel.position.map_or(room, backlog));
+                if room == 0 {
+                    break;
+                }
             }
-            if channel.fetching_until.is_none() && channel.retry_at.is_none() {
-                channel.fetching_until = Some(until);
-                let room = self.config.offline_batch - sending.batch.len();
-                let limit = u32::try_from(room).unwrap_or(u32::MAX);
-                effects.push(Effect::FetchEntries {
-                    conversation,
-                    after: channel.position,
-                    limit,
-                });
-                self.schedule(until);
-            }
-            return;
+            return self.schedule(until);
         }
         if sending.batch.is_empty() {
             self.offline = Offline::Idle;
@@ -112,7 +118,7 @@ impl Session {
     /// Whether a conversation's fetched entries belong to the batch being collected.
     pub(super) fn collects(&self, conversation: ConversationId) -> bool {
         matches!(&self.offline, Offline::Sending(sending)
-            if !sending.awaiting && sending.queue.front() == Some(&conversation))
+            if !sending.awaiting && sending.queue.contains(&conversation))
     }
 
     /// Whether an entry counts as handed on only because it is in the batch being collected.

@@ -1,4 +1,5 @@
-//! Looking for undelivered messages: at registration, after a change of view, and once a minute.
+//! Looking for undelivered messages: at registration, after a change of view, and at a periodic check if a push may have been
+//! lost.
 
 use crate::backoff::Backoff;
 use crate::session::backlog::Offline;
@@ -13,6 +14,14 @@ const FAILURES_BEFORE_PARTIAL: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Search {
     due: Moment,
+    /// The next search has a cause, and cannot be skipped like a periodic one.
+    is_wanted: bool,
+    /// When the last search was first requested.
+    began: Moment,
+    /// Periodic searches skipped since then.
+    skipped: u8,
+    /// Homes can find the session.
+    is_registered: bool,
     running_until: Option<Moment>,
     /// Completely.
     answered: bool,
@@ -24,6 +33,10 @@ impl Search {
     pub(super) fn new(due: Moment) -> Self {
         Self {
             due,
+            is_wanted: true,
+            began: due,
+            skipped: 0,
+            is_registered: false,
             running_until: None,
             answered: false,
             failures: 0,
@@ -33,6 +46,7 @@ impl Search {
     /// A search shall begin at `at` at the latest; one that runs already began too early.
     pub(super) fn want(&mut self, at: Moment) {
         self.due = self.due.min(at);
+        self.is_wanted = true;
     }
 
     /// It was not answered, or not completely: again after a wait that doubles.
@@ -69,21 +83,48 @@ impl Search {
 }
 
 impl Session {
-    pub(super) fn search_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        if self.search.running_until.is_some_and(|until| until <= now) {
-            self.search.running_until = None;
-            self.search.want(now);
-        }
-        if !self.search.is_running() && self.search.due <= now {
-            let until = now.plus_ms(self.config.answer_timeout_ms);
-            self.search.running_until = Some(until);
-            self.search.due = now.plus_ms(self.config.check_ms);
-            self.schedule(until);
+    pub(super) fn registered(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.search.is_registered = true;
+        self.search.want(now);
+        self.search_if_due(now, effects);
+    }
+
+    /// Skips a periodic search if no push has been lost since the last one began, and the session has nothing to retry.
+    pub(super) fn skip_check(&mut self, now: Moment, lossless_since: Moment, effects: &mut Vec<Effect>) {
+        let search = &mut self.search;
+        let is_periodic = search.due <= now && !search.is_wanted && !search.is_running();
+        if is_periodic
+            && search.is_registered
+            && lossless_since <= search.began
+            && search.skipped + 1 < self.config.checks_per_search
+            && !self.silent
+            && !self.channels.values().any(|channel| channel.is_behind())
+        {
+            search.skipped += 1;
+            search.due = now.plus_ms(self.config.check_ms);
             self.save_deferred(now, effects);
-            effects.push(Effect::FetchUndelivered {
-                all: !self.search.answered,
-            });
         }
+    }
+
+    pub(super) fn search_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        let search = &mut self.search;
+        if search.deadline().is_some_and(|deadline| deadline > now) {
+            return;
+        }
+        // After a timeout the first request may still be answered, so its start counts, and a search wanted since then follows.
+        if !search.is_running() {
+            (search.began, search.skipped, search.is_wanted) = (now, 0, false);
+        }
+        if !search.is_wanted {
+            search.due = now.plus_ms(self.config.check_ms);
+        }
+        let until = now.plus_ms(self.config.answer_timeout_ms);
+        search.running_until = Some(until);
+        self.schedule(until);
+        self.save_deferred(now, effects);
+        effects.push(Effect::FetchUndelivered {
+            all: !self.search.answered,
+        });
     }
 
     pub(super) fn undelivered(

@@ -74,26 +74,24 @@ fn a_search_that_finds_nothing_out_ends_in_time() {
 fn a_conversation_that_cannot_be_read_keeps_nothing_else_waiting() {
     for answered in [true, false] {
         let mut rig = asked();
-        assert_eq!(rig.undelivered(&[(CHAT, 0, 1), (OTHER, 0, 1)]), [fetch(0, 10)]);
-        let effects = match answered {
-            true => rig.event(Event::FetchFailed(CHAT)),
-            false => rig.at(Config::default().answer_timeout_ms),
+        let other = Effect::FetchEntries {
+            conversation: OTHER,
+            after: Some(Seq(0)),
+            limit: 9,
         };
-        let is_other = |effect: &Effect| {
-            matches!(
-                effect,
-                Effect::FetchEntries {
-                    conversation: OTHER,
-                    ..
-                }
-            )
-        };
-        assert!(effects.iter().any(is_other), "{effects:?}");
-        let effects = rig.event(Event::Fetched {
+        assert_eq!(
+            rig.undelivered(&[(CHAT, 0, 1), (OTHER, 0, 1)]),
+            [fetch(0, 10), other]
+        );
+        rig.event(Event::Fetched {
             position: position(OTHER, 0, 1),
             entries: vec![entry(1)],
             skip: None,
         });
+        let effects = match answered {
+            true => rig.event(Event::FetchFailed(CHAT)),
+            false => rig.at(Config::default().answer_timeout_ms),
+        };
         assert!(is_batch(&effects));
         let mut effects = rig.confirm(1);
         assert!(effects.contains(&Effect::SendOfflineEnd));

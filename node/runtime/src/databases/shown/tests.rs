@@ -144,7 +144,10 @@ async fn who_leads_a_room_passes_over_thousands_of_joins_at_once() {
     let (mut from, mut fetches) = (Seq(0), 0);
     let next = loop {
         fetches += 1;
-        let next = reader.read(&room.database, from, BATCH).await.unwrap();
+        let next = reader
+            .read(&room.database, from, BATCH, Vec::new())
+            .await
+            .unwrap();
         assert_eq!(next.entries[0].seq, next.nothing_until.next(), "without a gap");
         let last = next.entries.last().unwrap();
         if last.shown_to(&founder) {
@@ -160,4 +163,50 @@ async fn who_leads_a_room_passes_over_thousands_of_joins_at_once() {
         unshown.len() >= UNSHOWN_KEPT,
         "the last before them are handed out as well"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn prefetched_pages_give_the_same_entries_as_single_reads() {
+    let accounts = [account("founder"), account("late"), account("outsider")];
+    let mut room = Room::of(&accounts[0]).await;
+    let (small, large) = (Bytes::from_static(b"hello"), Bytes::from(vec![b'x'; 9 << 10]));
+    let founder = || vec![accounts[0].clone(); 3];
+    room.submit(founder(), RoomOperation::Message, &small).await;
+    room.submit(vec![accounts[1].clone()], RoomOperation::Join, &Bytes::new())
+        .await;
+    for body in [&small, &large, &small] {
+        room.submit(founder(), RoomOperation::Message, body).await;
+    }
+    let mut prefetched_entries = 0;
+    for account in &accounts {
+        let position = room.position(account).await;
+        let reader = Reader {
+            conversation: &room.conversation,
+            epoch: EPOCH,
+            account,
+            position: &position,
+        };
+        let page = |from| reader.first_page(Seq(from), 4).unwrap_or((Seq(0), 0));
+        let ranges = (0..16)
+            .map(page)
+            .map(|(after, count)| (room.conversation, EPOCH, after, count));
+        let pages = room
+            .database
+            .first_entries(&Vec::from_iter(ranges))
+            .await
+            .unwrap();
+        for (from, page) in (0..).map(Seq).zip(pages) {
+            prefetched_entries += page.len();
+            assert!(page.iter().all(|entry| entry.body != large));
+            let single = reader.read(&room.database, from, 4, Vec::new()).await.unwrap();
+            let batched = reader.read(&room.database, from, 4, page).await.unwrap();
+            assert_eq!(batched.nothing_until, single.nothing_until);
+            assert!(
+                single.entries.starts_with(&batched.entries),
+                "{account:?} after {from:?}"
+            );
+            assert_eq!(batched.entries.is_empty(), single.entries.is_empty());
+        }
+    }
+    assert!(prefetched_entries > 30, "{prefetched_entries}");
 }

@@ -26,6 +26,7 @@ fn a_trace_arrives_with_its_message() {
         conversation: ConversationId([3; 16]),
         entries: vec![Arc::new(entry)],
         cursor: None,
+        number: Some(7),
     };
     let traces = vec![(MessageKey([3; 16]), sampled())];
     let mut requests = deliver_requests(vec![(vec![push.clone()], traces.clone())]);

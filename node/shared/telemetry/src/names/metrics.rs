@@ -414,6 +414,16 @@ pub static HOME_COUNT: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.session.searches`
+pub static SESSION_SEARCHES: Metric = Metric {
+    name: "tim.session.searches",
+    unit: "{search}",
+    kind: MetricKind::Counter,
+    description: "database searches for a session's undelivered messages",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.home.conflicts`
 pub static HOME_CONFLICTS: Metric = Metric {
     name: "tim.home.conflicts",
@@ -1035,6 +1045,7 @@ pub static METRICS: &[&Metric] = &[
     &MESSAGE_REDELIVERED,
     &UNDELIVERED_AGE,
     &HOME_COUNT,
+    &SESSION_SEARCHES,
     &HOME_CONFLICTS,
     &QUEUE_LENGTH,
     &QUEUE_LIMIT,

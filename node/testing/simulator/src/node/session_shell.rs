@@ -248,6 +248,7 @@ impl World {
             conversation,
             entries,
             cursor,
+            ..
         } in pushes
         {
             self.session_event(

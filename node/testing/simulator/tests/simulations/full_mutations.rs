@@ -52,6 +52,11 @@ fn trusting_cached_sessions_is_found() {
 }
 
 #[test]
+fn a_missed_gap_is_found() {
+    is_found(Mutation::MissedGap, &["I4"]);
+}
+
+#[test]
 fn a_home_that_keeps_the_members_it_began_with_is_found() {
     is_found(Mutation::KeepMembers, &["I1"]);
 }

@@ -1,0 +1,71 @@
+//! A backlog in many conversations.
+
+use super::*;
+
+const CONVERSATIONS: u8 = 200;
+
+/// Logs in with one entry in each conversation. Answers all open fetches together, and confirms when none is open.
+/// Returns the number of such rounds and of fetches.
+fn drain(asks: bool) -> (usize, usize) {
+    let ids = (0..CONVERSATIONS).map(|number| ConversationId([number; 16]));
+    let positions: Vec<_> = ids.map(|id| (id, 0, 1)).collect();
+    let mut rig = Rig::new(Config::default());
+    rig.event(Event::Registered);
+    if asks {
+        rig.event(Event::OfflineRequested);
+    }
+    let mut effects = rig.undelivered(&positions);
+    effects.extend(rig.at(Config::default().offline_wait_ms));
+    let (mut rounds, mut fetches, mut delivered, mut unconfirmed) = (0, 0, Vec::new(), Vec::new());
+    while !effects.is_empty() || !unconfirmed.is_empty() {
+        let before = fetches;
+        for effect in std::mem::take(&mut effects) {
+            match effect {
+                Effect::FetchEntries { conversation, .. } => {
+                    fetches += 1;
+                    effects.extend(rig.event(Event::Fetched {
+                        position: position(conversation, 0, 1),
+                        entries: vec![entry(1)],
+                        skip: None,
+                    }));
+                }
+                Effect::SendEntry {
+                    sync_id,
+                    conversation,
+                    ..
+                } => {
+                    delivered.push(conversation);
+                    unconfirmed.extend(sync_id);
+                }
+                Effect::SendOffline { sync_id, entries } => {
+                    delivered.extend(entries.iter().map(|(conversation, _)| *conversation));
+                    unconfirmed.push(sync_id);
+                }
+                _ => {}
+            }
+        }
+        rounds += usize::from(fetches > before);
+        if effects.is_empty() {
+            for sync_id in unconfirmed.drain(..) {
+                effects.extend(rig.confirm(sync_id));
+            }
+        }
+    }
+    delivered.sort_unstable();
+    assert!(delivered.iter().eq(positions.iter().map(|(id, ..)| id)));
+    (rounds, fetches)
+}
+
+#[test]
+fn conversations_of_an_offline_batch_are_fetched_together() {
+    assert_eq!(drain(true), (20, 200));
+}
+
+#[test]
+fn pushed_backlog_reads_each_conversation_once() {
+    let (rounds, fetches) = drain(false);
+    assert!(
+        rounds <= 20 && fetches == 200,
+        "{rounds} rounds, {fetches} fetches"
+    );
+}

@@ -1,0 +1,91 @@
+//! Keeps a session from queuing a read twice.
+//!
+//! A session repeats a read that is not answered in time. The runtime answers every read, so a repetition would only lengthen the
+//! queue that caused the delay.
+
+use tim_core::id::ConversationId;
+use tim_core::session::{Effect, Event};
+
+/// The reads of one session that are queued or running.
+#[derive(Debug, Default)]
+pub(super) struct OpenReads {
+    search: bool,
+    fetches: Vec<ConversationId>,
+}
+
+impl OpenReads {
+    /// Records the effect if it is a read. Returns `false` if that read is already open.
+    pub(super) fn open(&mut self, effect: &Effect) -> bool {
+        match effect {
+            Effect::FetchUndelivered { .. } => !std::mem::replace(&mut self.search, true),
+            Effect::FetchEntries { conversation, .. } if self.fetches.contains(conversation) => false,
+            Effect::FetchEntries { conversation, .. } => {
+                self.fetches.push(*conversation);
+                true
+            }
+            _ => true,
+        }
+    }
+
+    /// Closes the read that the event answers, if any.
+    pub(super) fn close(&mut self, event: &Event) {
+        let conversation = match event {
+            Event::Undelivered { .. } | Event::UndeliveredFailed => {
+                self.search = false;
+                return;
+            }
+            Event::Fetched { position, .. } => &position.conversation,
+            Event::FetchFailed(conversation) | Event::CommitsLost(conversation) => conversation,
+            _ => return,
+        };
+        self.fetches.retain(|open| open != conversation);
+        if self.fetches.is_empty() {
+            self.fetches = Vec::new();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_core::conversation::SettledNotices;
+    use tim_core::id::Seq;
+    use tim_core::session::Position;
+
+    #[test]
+    fn read_is_repeated_only_after_its_answer() {
+        let conversation = ConversationId([1; 16]);
+        let fetch = |conversation| Effect::FetchEntries {
+            conversation,
+            after: None,
+            limit: 1,
+        };
+        let search = || Effect::FetchUndelivered { all: true };
+        let found = Event::Undelivered {
+            positions: Vec::new(),
+            complete: true,
+        };
+        let fetched = Event::Fetched {
+            position: Position {
+                conversation,
+                cursor: Seq(0),
+                head: Seq(0),
+                settled: SettledNotices::default(),
+            },
+            entries: Vec::new(),
+            skip: None,
+        };
+        for (read, answer) in [
+            (search(), found),
+            (search(), Event::UndeliveredFailed),
+            (fetch(conversation), fetched),
+            (fetch(conversation), Event::FetchFailed(conversation)),
+            (fetch(conversation), Event::CommitsLost(conversation)),
+        ] {
+            let (mut reads, other) = (OpenReads::default(), fetch(ConversationId([2; 16])));
+            assert!(reads.open(&read) && reads.open(&other) && !reads.open(&read));
+            reads.close(&answer);
+            assert!(reads.open(&read) && !reads.open(&other), "{answer:?}");
+        }
+    }
+}
