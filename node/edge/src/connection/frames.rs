@@ -86,6 +86,11 @@ impl Connection {
             .map(|begun| begun.assembler.collected_length());
         let bytes = self.flow.unfinished_bytes() + collected.unwrap_or(0);
         let was_watched = self.arriving.is_some();
+        if bytes == 0 && collected.is_none() {
+            // The end of nearly every poll, which needs no clock.
+            self.arriving = None;
+            return Poll::Pending;
+        }
         let (pool, now) = (&self.edge.inbound, clock::now());
         Arriving::note(&mut self.arriving, pool, bytes, collected.is_some(), now);
         let Some(arriving) = &self.arriving else {

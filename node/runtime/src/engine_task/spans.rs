@@ -10,6 +10,8 @@ use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 
 /// A trace that nobody ended after so long has lost its message; its spans are closed.
 const KEPT_MS: u64 = 60_000;
+/// How often entries of that age are removed.
+const SWEEP_INTERVAL_MS: u64 = 100;
 /// Sampled messages under way; more are not followed.
 const FOLLOWED_MAX: usize = 4_096;
 
@@ -20,6 +22,8 @@ pub(super) struct Traced {
     appends: HashMap<MessageKey, (Span, Moment, bool)>,
     /// At the home: where commit, look-up and delivery hang.
     homes: HashMap<MessageKey, AtHome>,
+    /// When old entries were last removed.
+    swept: Moment,
 }
 
 #[derive(Debug)]
@@ -153,6 +157,10 @@ impl Traced {
 
     /// Forgets what has waited too long.
     pub(super) fn forget_old(&mut self, now: Moment) {
+        if now.since_ms(self.swept) < SWEEP_INTERVAL_MS {
+            return;
+        }
+        self.swept = now;
         if !self.appends.is_empty() {
             self.appends
                 .retain(|_, (_, since, _)| now.since_ms(*since) < KEPT_MS);

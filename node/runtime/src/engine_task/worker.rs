@@ -19,6 +19,7 @@ use tim_core::home::RequestId;
 use tim_core::id::{DatabaseName, MessageKey, NodeName, SessionId};
 use tim_core::session;
 use tim_core::submit::Outcome;
+use tim_core::time::Moment;
 use tim_telemetry::{TraceContext, attribute, names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -26,7 +27,7 @@ use tokio::time::Instant;
 /// Commands handled between two checks of the deadlines.
 const COMMANDS_AT_ONCE: usize = 512;
 /// Longest sleep without a deadline.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
+const SLEEP_MAX_MS: u64 = 1_000;
 /// Most [`Engine::tell`] calls in flight on a node. Further ones get [`Outcome::Busy`].
 const TOLD_MAX: usize = 4_096;
 
@@ -66,19 +67,30 @@ pub(super) async fn run(
         published: [0; 5],
     };
     let mut commands = Vec::with_capacity(COMMANDS_AT_ONCE);
+    // One timer serves all waits. It is reset only for an earlier deadline, so most turns register none.
+    let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
+    let mut armed: Option<Moment> = None;
     loop {
-        let wait = shard.deadline().map_or(SLEEP_MAX, |deadline| {
-            Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
-        });
-        if !wait.is_zero()
-            && let Ok(0) = tokio::time::timeout(wait, queue.recv_many(&mut commands, COMMANDS_AT_ONCE)).await
-        {
-            return;
-        }
-        for command in commands.drain(..) {
-            worker.command(&mut shard, command);
+        let now = clock::now();
+        let latest = now.plus_ms(SLEEP_MAX_MS);
+        let due = shard.deadline().map_or(latest, |deadline| deadline.min(latest));
+        if due > now {
+            if armed.is_none_or(|armed| due < armed) {
+                armed = Some(due);
+                timer
+                    .as_mut()
+                    .reset(Instant::now() + Duration::from_millis(due.since_ms(now)));
+            }
+            tokio::select! {
+                biased;
+                count = queue.recv_many(&mut commands, COMMANDS_AT_ONCE) => if count == 0 { return },
+                () = timer.as_mut() => armed = None,
+            }
         }
         let now = clock::now();
+        for command in commands.drain(..) {
+            worker.command(&mut shard, now, command);
+        }
         shard.handle(now, Input::Timer, &mut worker);
         while let Some(session) = worker.finished.pop().or_else(|| worker.merging.next_finished()) {
             shard.handle(now, Input::SessionClosed(session), &mut worker);
@@ -90,18 +102,18 @@ pub(super) async fn run(
 
 // Failed sends to a session or a caller are ignored throughout: either may have ended.
 impl Worker {
-    fn command(&mut self, shard: &mut Shard, command: Command) {
+    fn command(&mut self, shard: &mut Shard, now: Moment, command: Command) {
         match command {
             Command::Input(input, trace) => {
                 self.observe(shard, &input, trace);
-                shard.handle(clock::now(), input, self);
+                shard.handle(now, input, self);
             }
             Command::Tell(_, _, reply) if self.told.len() >= TOLD_MAX / self.engine.shards.len() => {
                 drop(reply.send(Outcome::Busy));
             }
             Command::Tell(session, input, reply) => {
                 self.told.insert(session, reply);
-                shard.handle(clock::now(), input, self);
+                shard.handle(now, input, self);
             }
             Command::Merge(submissions, reply) => {
                 let Some((first, _)) = submissions.first() else {
@@ -109,19 +121,23 @@ impl Worker {
                 };
                 let session = self.merging.begin(&first.conversation, submissions.len(), reply);
                 for (submission, trace) in submissions {
-                    self.command(shard, Command::Input(Input::Submit(session, submission), trace));
+                    self.command(
+                        shard,
+                        now,
+                        Command::Input(Input::Submit(session, submission), trace),
+                    );
                 }
             }
             Command::Call(from, message, reply) => match &self.parts.redis {
                 Some(redis) if message.is_registry_request() => drop(redis.send(from, message, Some(reply))),
-                _ => drop(reply.send(shard.call(clock::now(), from, message, self))),
+                _ => drop(reply.send(shard.call(now, from, message, self))),
             },
             Command::Store(event, reply) => {
-                let response = shard.store_event(clock::now(), event, self);
+                let response = shard.store_event(now, event, self);
                 self.respond(response, reply);
             }
             Command::Embedded(from, message, reply) => {
-                let response = shard.call(clock::now(), from, message, self);
+                let response = shard.call(now, from, message, self);
                 self.respond(response, reply);
             }
             Command::Quiet(reply) => drop(reply.send(shard.is_quiet())),
