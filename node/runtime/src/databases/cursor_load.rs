@@ -1,6 +1,6 @@
 //! Whether the node saves so many cursors that it should save each less often.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tim_core::time::Moment;
 
 const WINDOW_MS: u64 = 1_000;
@@ -8,6 +8,10 @@ const WINDOW_MS: u64 = 1_000;
 const BUSY_ABOVE: usize = 500;
 /// Updates that keep it busy. A busy node makes far fewer for the same traffic.
 const STILL_BUSY_ABOVE: usize = 100;
+/// The thresholds are for this many nodes. More nodes send more transactions for the same traffic, so they become busy sooner.
+const NODES_PER_STEP: usize = 3;
+/// The most by which the thresholds are divided.
+const STEPS_MAX: usize = 4;
 
 /// Counts the cursor updates of all databases.
 #[derive(Debug, Default)]
@@ -15,10 +19,16 @@ pub(super) struct CursorLoad {
     /// The start of the window, and its updates.
     window: parking_lot::Mutex<(Moment, usize)>,
     busy_until: AtomicU64,
+    nodes: AtomicUsize,
 }
 
 impl CursorLoad {
+    pub(super) fn set_nodes(&self, nodes: usize) {
+        self.nodes.store(nodes, Ordering::Relaxed);
+    }
+
     pub(super) fn record(&self, now: Moment, updates: usize) {
+        let steps = self.nodes.load(Ordering::Relaxed).div_ceil(NODES_PER_STEP);
         let mut window = self.window.lock();
         if now.since_ms(window.0) >= WINDOW_MS {
             *window = (now, 0);
@@ -29,7 +39,7 @@ impl CursorLoad {
         } else {
             BUSY_ABOVE
         };
-        if window.1 > threshold {
+        if window.1 > threshold / steps.clamp(1, STEPS_MAX) {
             self.busy_until
                 .store(now.plus_ms(2 * WINDOW_MS).0, Ordering::Relaxed);
         }
@@ -59,5 +69,17 @@ mod tests {
             [400, 600, 200, 50, 200].map(&mut is_busy_after),
             [false, true, true, false, false]
         );
+    }
+
+    #[test]
+    fn larger_cluster_becomes_busy_at_a_lower_rate_per_node() {
+        for (nodes, threshold) in [(3, 500), (6, 250), (64, 125)] {
+            let load = CursorLoad::default();
+            load.set_nodes(nodes);
+            load.record(Moment(0), threshold);
+            assert!(!load.is_busy(Moment(0)), "{nodes} nodes");
+            load.record(Moment(0), 1);
+            assert!(load.is_busy(Moment(0)), "{nodes} nodes");
+        }
     }
 }

@@ -92,6 +92,11 @@ impl Databases {
         });
     }
 
+    /// Sets the size of the cluster, on which [`Self::is_busy_with_cursors`] depends.
+    pub(crate) fn set_nodes(&self, nodes: usize) {
+        self.cursor_load.set_nodes(nodes);
+    }
+
     /// Returns whether the node saves cursors less often because of its load.
     pub fn is_busy_with_cursors(&self) -> bool {
         self.cursor_load.is_busy(crate::clock::now())

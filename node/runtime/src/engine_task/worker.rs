@@ -55,6 +55,7 @@ pub(super) async fn run(
     mut shard: Shard,
     mut queue: mpsc::UnboundedReceiver<Command>,
 ) {
+    parts.databases.set_nodes(parts.view.nodes().len());
     let mut worker = Worker {
         engine,
         parts,
@@ -169,7 +170,10 @@ impl Worker {
                 }
             }
             Input::Imported(opened, _) => self.parts.comings.imported(opened),
-            Input::View(_) if shard.has_registrar() => self.repairing = Some(Instant::now()),
+            Input::View(view) if shard.has_registrar() => {
+                self.repairing = Some(Instant::now());
+                self.parts.databases.set_nodes(view.nodes().len());
+            }
             _ => {}
         }
     }
