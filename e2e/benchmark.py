@@ -167,7 +167,7 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=idle)
     part.add_argument("--baseline", type=program, help="a tim-node to compare with")
     part.add_argument("--conversations", type=positive, default=200, help="of each session")
-    part.add_argument("--check-seconds", type=positive, default=2, help="a run takes about 30 times as long, plus 1 min")
+    part.add_argument("--check-seconds", type=positive, default=2, help="the interval between checks")
     part.add_argument("--logins", type=positive, help="measure a wave of this many logins instead")
     part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
     part.set_defaults(part=repartition)

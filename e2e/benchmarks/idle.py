@@ -111,7 +111,7 @@ def catch_up(site: Site, count: int) -> None:
 
 
 def await_messages(session: Session, count: int, echoes: bool) -> None:
-    """Reads that many distinct echoes or deliveries. Confirms none, because an account's sessions share their cursors."""
+    """Reads that many distinct echoes or deliveries. Confirms none: an account's sessions share their cursors."""
     seen: set[tuple[str, str]] = set()
     while len(seen) < count:
         data = session.read()

@@ -335,6 +335,10 @@ async fn deliver(database: &Database, pair: &Pair) {
         .into();
     database.positions(&positions).await.unwrap();
     database.ends_by(&[(pair.id, EPOCH, Seq(3))]).await.unwrap();
+    let pages = database.first_entries(&[(pair.id, EPOCH, Seq(3), 10)]).await;
+    assert_eq!(pages.unwrap()[0].len(), 10);
+    let accounts = [(pair.one.clone(), EPOCH), (pair.other.clone(), EPOCH)];
+    database.lists_within(&accounts, Some(16_384)).await.unwrap();
     let wanted = EntriesAfter {
         conversation: pair.id,
         epoch: EPOCH,

@@ -186,6 +186,21 @@ async fn grown_conversations_are_told_from_the_others(engine: Engine) {
         database.ends_by(&known).await.unwrap(),
         [false, true, true, false]
     );
+    let ranges = [
+        (friends.id, EPOCH, Seq(0), 5),
+        (friends.id, EPOCH, Seq(0), 1),
+        (strangers.id, EPOCH, Seq(0), 5),
+        (friends.id, EPOCH, Seq(1), 5),
+        (friends.id, Epoch(9), Seq(0), 5),
+    ];
+    let pages = database.first_entries(&ranges).await.unwrap();
+    let seqs = pages
+        .iter()
+        .map(|page| Vec::from_iter(page.iter().map(|entry| entry.seq.0)));
+    assert_eq!(
+        Vec::from_iter(seqs),
+        [vec![1, 2], vec![1], vec![], vec![2], vec![]]
+    );
 }
 
 async fn a_cursor_moves_from_the_value_that_was_seen(engine: Engine) {
@@ -291,6 +306,12 @@ async fn lists_are_read_back_for_many_accounts_at_once(engine: Engine) {
     }
     let asked = ["alice", "friend-3", "nobody"].map(|name| (account(name), EPOCH));
     let found = database.lists_of(&asked).await.unwrap();
+    let lists = found.iter().flatten();
+    let rows: usize = lists
+        .map(|list| list.conversations.len() + list.classes.len())
+        .sum();
+    assert!(database.lists_within(&asked, Some(rows)).await.unwrap().is_some());
+    assert_eq!(database.lists_within(&asked, Some(rows - 1)).await.unwrap(), None);
     let classes = |list: &Admitted<AccountList>| {
         let mut classes: Vec<i8> = list
             .as_ref()
