@@ -5,7 +5,7 @@
 use crate::time::Moment;
 
 const WINDOW_MS: u64 = 100;
-/// Every commit causes a lookup and a delivery at each node, so the interval grows with the cluster.
+/// Every commit causes an acknowledgement and a delivery at each node, so the interval grows with the cluster.
 const INTERVAL_PER_NODE_MS: u64 = 2;
 
 /// When and how long a home waits between transactions.
