@@ -148,7 +148,7 @@ impl Restore {
         Ok(first)
     }
 
-    /// Binds the remaining databases. Until a node has run, all must be restored: nodes would found a missing range anew.
+    /// Binds the remaining databases. Until a node has run, all must be restored: nodes would create a missing range empty.
     async fn complete_committed(&self) -> Result<(), Report> {
         let failed = |error: StoreError| error.report();
         let mut other = None;

@@ -44,7 +44,7 @@ pub(super) struct Connection {
     /// Nothing may outlive a transaction, because the next one may run in another server session.
     pub(super) stateless: bool,
     pub(super) opened: Instant,
-    /// The server's ID of the session. A stateless connection learns it anew for each transaction.
+    /// The server's ID of the session. A stateless connection reads it again for each transaction.
     pub(super) session: Option<u64>,
     timeouts: Timeouts,
 }
