@@ -10,9 +10,10 @@ use tim_e2e::kubernetes::{Sandbox, command};
 
 use super::life::uids;
 
-/// Returns the cluster's objects, apart from pods and claims.
-async fn objects(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<Vec<Value>> {
-    let kinds = "statefulsets,services,secrets,serviceaccounts,poddisruptionbudgets";
+const KINDS: &str = "statefulsets,services,secrets,serviceaccounts,poddisruptionbudgets";
+
+/// Returns the cluster's objects of these kinds.
+pub(super) async fn objects(sandbox: &Sandbox, cluster: &Cluster, kinds: &str) -> anyhow::Result<Vec<Value>> {
     let list = sandbox
         .kubectl(&["get", kinds, "--selector", &cluster.labels(), "--output=json"])
         .await?;
@@ -26,7 +27,7 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
     Sandbox::run("restore", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"replicas": 0})).await?;
         cluster.until_condition("Reconciled", "True", "").await?;
-        let mut backup = objects(sandbox, &cluster).await?;
+        let mut backup = objects(sandbox, &cluster, KINDS).await?;
         for object in &mut backup {
             let metadata = object["metadata"].take();
             object["metadata"] = json!({"name": metadata["name"], "labels": metadata["labels"], "annotations": metadata["annotations"]});
@@ -47,11 +48,11 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
         let list = json!({"apiVersion": "v1", "kind": "List", "items": backup}).to_string();
         command::expect("kubectl", &["--namespace", &target.namespace, "create", "--filename=-"], Some(&list)).await?;
         target.kubectl(&["expose", "service", "chat", "--name=chat-public"]).await?;
-        let before = objects(&target, &cluster).await?;
+        let before = objects(&target, &cluster, KINDS).await?;
         let restored = Cluster::apply(&target, json!({"replicas": 0, "clusterId": cluster.get().await?.cluster_id()})).await?;
         restored.until_condition("Reconciled", "True", "").await?;
 
-        let (uid, after) = (restored.get().await?.uid(), objects(&target, &restored).await?);
+        let (uid, after) = (restored.get().await?.uid(), objects(&target, &restored, KINDS).await?);
         anyhow::ensure!(after.len() == before.len(), "{after:#?}");
         for (before, after) in before.iter().zip(&after) {
             let metadata = &after["metadata"];

@@ -8,6 +8,7 @@ use tim_e2e::kubernetes::tim_cluster::{Cluster, condition};
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, repository_root};
 
+use super::coexistence::objects;
 use super::life::uids;
 
 const KEY: &str = "c2VjcmV0LWNhbmFyeS1zZWNyZXQtY2FuYXJ5LTAxMjM=";
@@ -38,15 +39,6 @@ async fn change(cluster: &Cluster, spec: Value) -> anyhow::Result<()> {
     })
     .await
     .map(drop)
-}
-
-async fn objects(sandbox: &Sandbox, cluster: &Cluster, kinds: &str) -> anyhow::Result<Vec<Value>> {
-    let list = sandbox
-        .kubectl(&["get", kinds, "--selector", &cluster.labels(), "--output=json"])
-        .await?;
-    Ok(serde_json::from_value(
-        serde_json::from_str::<Value>(&list)?["items"].take(),
-    )?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
