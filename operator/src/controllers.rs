@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 mod backup;
 mod cluster;
+mod queue;
 mod recovery;
 mod repartition;
 mod status;
@@ -17,10 +18,11 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service, Se
 use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, PartialObjectMeta};
-use kube::runtime::controller::{Action, Config, Error};
+use kube::runtime::controller::{Action, Error};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt as _};
+use queue::Queue;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_crds::{TimCluster, TimRepartition, labels};
@@ -152,8 +154,8 @@ fn clusters(
     let known = controller.store();
     let (on_secret, on_repartition, on_error) =
         (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));
+    let (controller, queue) = Queue::attach(controller, concurrency, stop);
     controller
-        .with_config(Config::default().debounce(DEBOUNCE).concurrency(concurrency))
         .watches(
             scope.api::<PartialObjectMeta<Secret>>(),
             watcher::Config::default(),
@@ -173,8 +175,11 @@ fn clusters(
                 Some(changed(&on_repartition, cluster))
             },
         )
-        .graceful_shutdown_on(stop.cancelled_owned())
-        .run(cluster::reconcile, on_failure, context)
+        .run(
+            move |due, context| queue.run(&due, |latest| cluster::reconcile(latest, context)),
+            on_failure,
+            context,
+        )
         .for_each(move |result| {
             if let Err(Error::QueueError(error)) = result {
                 tracing::info!(%error, "a watch failed; restarting it");
@@ -236,10 +241,14 @@ fn repartitions(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    Controller::new(scope.api::<TimRepartition>(), watcher::Config::default())
-        .with_config(Config::default().debounce(DEBOUNCE).concurrency(concurrency))
-        .graceful_shutdown_on(stop.cancelled_owned())
-        .run(repartition::reconcile, on_failure, context)
+    let controller = Controller::new(scope.api::<TimRepartition>(), watcher::Config::default());
+    let (controller, queue) = Queue::attach(controller, concurrency, stop);
+    controller
+        .run(
+            move |due, context| queue.run(&due, |latest| repartition::reconcile(latest, context)),
+            on_failure,
+            context,
+        )
         .for_each(|_| futures::future::ready(()))
 }
 

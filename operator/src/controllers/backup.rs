@@ -1,6 +1,7 @@
 //! The controller of TimBackups, and the backup metrics of clusters. [`tim_plan::backup`] makes every decision.
 
-use super::{DEBOUNCE, Scope, changed, on_failure};
+use super::queue::Queue;
+use super::{Scope, changed, on_failure};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
@@ -10,7 +11,7 @@ use futures::StreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
-use kube::runtime::controller::{Action, Config};
+use kube::runtime::controller::Action;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{Controller, watcher};
 use kube::{Resource as _, ResourceExt as _};
@@ -33,11 +34,11 @@ pub(super) fn run(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    Controller::new(scope.api::<TimBackup>(), watcher::Config::default())
-        .with_config(Config::default().debounce(DEBOUNCE).concurrency(concurrency))
-        .graceful_shutdown_on(stop.cancelled_owned())
+    let controller = Controller::new(scope.api::<TimBackup>(), watcher::Config::default());
+    let (controller, queue) = Queue::attach(controller, concurrency, stop);
+    controller
         .run(
-            |backup, context| Box::pin(reconcile(backup, context)),
+            move |due, context| queue.run(&due, |latest| reconcile(latest, context)),
             on_failure,
             context,
         )
