@@ -61,6 +61,7 @@ impl ClusterSecrets {
             else {
                 continue;
             };
+            secret.metadata.managed_fields = None;
             if kind == SecretKind::Storage {
                 storage_key = take_key(&mut secret, STORAGE_KEY_FILE);
             } else if kind == SecretKind::Federation {

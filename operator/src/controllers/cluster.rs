@@ -10,10 +10,13 @@ use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tim_crds::TimCluster;
 use tim_plan::{Plan, steps};
 use tim_telemetry::{Kind, Span, attribute, names};
+
+/// The shortest interval for a cluster that has no action to retry and no node to poll. Watches report its changes.
+const WAITING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of carrying out a plan.
 #[derive(Default)]
@@ -86,6 +89,9 @@ async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Acti
     }
     status::write_cluster(context, cluster, &plan.status).await?;
     context.failures.lock().remove(&uid);
+    if plan.actions.is_empty() && seen.addresses.is_empty() {
+        plan.requeue = plan.requeue.max(WAITING_INTERVAL);
+    }
     Ok((progress, Action::requeue(plan.requeue)))
 }
 

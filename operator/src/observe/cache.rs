@@ -12,6 +12,8 @@ use tim_crds::TimCluster;
 const AGE_MAX: Duration = Duration::from_secs(30 * 60);
 /// Lifetime of a snapshot that depends on objects that are not watched.
 const UNWATCHED_AGE_MAX: Duration = Duration::from_secs(10);
+/// While a pod is missing or pending and no watch reports a change, the lifetime doubles up to this.
+const WAITING_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// Receives a snapshot once it has been read. If the entry is invalidated during the read, the result is not cached.
 pub(super) type Slot = Arc<OnceLock<Arc<Snapshot>>>;
@@ -20,6 +22,8 @@ struct Entry {
     /// UID and generation of the TimCluster, whose spec names the Secrets to read.
     spec: (Option<String>, Option<i64>),
     started: Instant,
+    /// The lifetime if the snapshot has waiting objects.
+    waiting_age_max: Duration,
     slot: Slot,
 }
 
@@ -35,10 +39,12 @@ impl Cache {
         let entries = self.entries.lock();
         let entry = entries.get(&ObjectRef::from_obj(cluster))?;
         let snapshot = entry.slot.get()?;
-        let age_max = if snapshot.fully_watched {
-            AGE_MAX
-        } else {
+        let age_max = if snapshot.has_name_conflict {
             UNWATCHED_AGE_MAX
+        } else if snapshot.has_waiting_objects {
+            entry.waiting_age_max
+        } else {
+            AGE_MAX
         };
         (entry.spec == spec(cluster) && entry.started.elapsed() < age_max).then(|| Arc::clone(snapshot))
     }
@@ -46,14 +52,21 @@ impl Cache {
     /// Creates an empty entry. Call it before reading, so that a change during the read invalidates the result.
     pub(super) fn reserve(&self, cluster: &TimCluster) -> Slot {
         let slot = Slot::default();
+        let key = ObjectRef::from_obj(cluster);
+        let mut entries = self.entries.lock();
+        entries.retain(|_, entry| entry.started.elapsed() < AGE_MAX);
+        let expired = entries
+            .get(&key)
+            .filter(|entry| entry.spec == spec(cluster) && entry.slot.get().is_some());
         let entry = Entry {
             spec: spec(cluster),
             started: Instant::now(),
+            waiting_age_max: expired.map_or(UNWATCHED_AGE_MAX, |entry| {
+                WAITING_AGE_MAX.min(entry.waiting_age_max * 2)
+            }),
             slot: Arc::clone(&slot),
         };
-        let mut entries = self.entries.lock();
-        entries.retain(|_, entry| entry.started.elapsed() < AGE_MAX);
-        entries.insert(ObjectRef::from_obj(cluster), entry);
+        entries.insert(key, entry);
         slot
     }
 
@@ -97,5 +110,19 @@ mod tests {
         fill(cache.reserve(&cluster));
         cluster.metadata.generation = Some(2);
         assert!(cache.get(&cluster).is_none());
+    }
+
+    #[test]
+    fn a_waiting_cluster_is_read_less_often_until_it_changes() {
+        let cluster = TimCluster::new("chat", Default::default());
+        let key = ObjectRef::from_obj(&cluster);
+        let cache = Cache::default();
+        let read = || {
+            assert!(cache.reserve(&cluster).set(Arc::default()).is_ok());
+            cache.entries.lock()[&key].waiting_age_max.as_secs()
+        };
+        assert_eq!([(); 7].map(|()| read()), [10, 20, 40, 80, 160, 300, 300]);
+        cache.invalidate(&key);
+        assert_eq!(read(), 10);
     }
 }

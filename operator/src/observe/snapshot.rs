@@ -41,8 +41,10 @@ pub(crate) struct Snapshot {
     pub(super) neighbours: Vec<TimCluster>,
     /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
-    /// False if the snapshot depends on Events or on other controllers' objects, which are not watched.
-    pub(super) fully_watched: bool,
+    /// Whether the snapshot depends on Events, which are not watched.
+    pub(super) has_waiting_objects: bool,
+    /// Whether it depends on another controller's object, which is not watched either.
+    pub(super) has_name_conflict: bool,
 }
 
 impl Snapshot {
@@ -85,20 +87,35 @@ impl Snapshot {
             pods,
             claims,
             warnings: BTreeMap::new(),
-            fully_watched: false,
+            has_waiting_objects: false,
+            has_name_conflict: false,
         };
         let set = snapshot.stateful_set.as_ref();
         if let Some(previous) = set.and_then(|set| tim_plan::provided_key::previous_location(cluster, set)) {
             snapshot.secrets.check_move(context, cluster, &previous).await?;
         }
         let waiting = snapshot.waiting();
-        snapshot.fully_watched = waiting.is_empty() && !snapshot.has_name_conflict(cluster);
+        snapshot.has_waiting_objects = !waiting.is_empty();
+        snapshot.has_name_conflict = snapshot.has_name_conflict(cluster);
+        snapshot.drop_managed_fields();
         for uid in waiting {
             if let Some(warning) = latest_warning(context, &namespace, &uid).await {
                 snapshot.warnings.insert(uid, warning);
             }
         }
         Ok(snapshot)
+    }
+
+    /// They are often larger than the rest of an object, and snapshots stay in the cache.
+    fn drop_managed_fields(&mut self) {
+        let objects = self.objects.values_mut().map(|object| &mut object.metadata);
+        objects
+            .chain(self.stateful_set.iter_mut().map(|set| &mut set.metadata))
+            .chain(self.pods.values_mut().map(|pod| &mut pod.metadata))
+            .chain(self.claims.values_mut().map(|claim| &mut claim.metadata))
+            .chain(self.repartitions.iter_mut().map(|step| &mut step.metadata))
+            .chain(self.neighbours.iter_mut().map(|cluster| &mut cluster.metadata))
+            .for_each(|metadata| metadata.managed_fields = None);
     }
 
     /// Returns the host name or IP address of each Service's load balancer, by the Service's name.
