@@ -4,6 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
+use crate::support::older_node::OlderNode;
 use crate::support::{PATIENCE, TestCluster, http, operator, repartition, replace_file};
 use serde_json::Value;
 use std::process::Command;
@@ -293,4 +294,15 @@ async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair]) {
         let status = cluster.status(index).await;
         assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_without_the_delivery_stream_gets_single_calls() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
+    cluster.spawn(0);
+    cluster.ready(0).await;
+    let older = OlderNode::join(&cluster, 1).await;
+    // These deliveries are heartbeats.
+    older.until_heard("/tim.peer.v1.Delivery/Deliver", 2).await;
+    assert_eq!(older.heard("/tim.peer.v1.Exchange/Carry"), 1);
 }
