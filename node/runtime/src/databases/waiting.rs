@@ -89,7 +89,7 @@ impl Databases {
                     account,
                     position,
                 };
-                reader.read(&database, cursor, limit).await
+                reader.read(&database, cursor, limit, Vec::new()).await
             })
             .await?;
         Ok(next.entries)
