@@ -107,7 +107,7 @@ impl Databases {
     where
         F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
     {
-        let groups = self.by_database(keys, bytes);
+        let groups = self.group_keys(keys, bytes);
         let mut reads = Vec::with_capacity(groups.len());
         for (_, keys) in &groups {
             let share = keys
@@ -128,7 +128,7 @@ impl Databases {
     }
 
     /// Returns the keys of each database, and their indexes.
-    fn by_database<K: Clone>(&self, keys: &[K], bytes: fn(&K) -> &[u8]) -> Vec<(Vec<usize>, Vec<K>)> {
+    fn group_keys<K: Clone>(&self, keys: &[K], bytes: fn(&K) -> &[u8]) -> Vec<(Vec<usize>, Vec<K>)> {
         let map = self.map.load();
         let mut groups: BTreeMap<&DatabaseName, (Vec<usize>, Vec<K>)> = BTreeMap::new();
         for (index, key) in keys.iter().enumerate() {
