@@ -134,7 +134,7 @@ def grow_list(options: argparse.Namespace, site: Site, token: str, owner: str, n
 
 
 def conversation_list(options: argparse.Namespace, site: Site, token: str) -> None:
-    """Grows one account's list to each size in turn. The first sample of a size meets the new conversations uncached."""
+    """Grows one account's list to each size in turn. The first sample of each size fills the cache."""
     port, unread, sizes = site.ports["client"], min(options.unread, UNREAD_MAX), sorted(options.conversations)
     steps = [range(before, count) for before, count in zip([0, *sizes], sizes, strict=False)]
     if any(len(numbers) < PAGE for numbers in steps):
