@@ -199,7 +199,8 @@ impl Ledger {
         heartbeats
     }
 
-    fn suspect(&mut self, now: Moment) {
+    /// This node's sessions may have missed a push.
+    pub(crate) fn suspect(&mut self, now: Moment) {
         self.suspect_until = self.suspect_until.max(now.plus_ms(AFTERMATH_MS));
     }
 }

@@ -233,13 +233,17 @@ fn eviction_reaches_the_node_of_the_older_session() {
 
 #[test]
 fn every_cause_of_a_missed_push_makes_both_nodes_check() {
-    let causes: [fn(&mut Rig); 6] = [
+    let causes: [fn(&mut Rig); 7] = [
         |_| {},
         |rig| rig.loses_commits = true,
         |rig| rig.fails = |message| matches!(message, PeerMessage::Lookup(..)),
         |rig| rig.fails = |message| matches!(message, PeerMessage::Deliver(_)),
         |rig| rig.post(0, Input::GiveUp),
         |rig| rig.post(0, Input::View(view(&NODES))),
+        |rig| {
+            rig.fails = |message| matches!(message, PeerMessage::Heartbeat { .. });
+            rig.wait(5_000);
+        },
     ];
     let cases = causes.into_iter().map(|cause| (cause, 1_000));
     for (case, (cause, max_pending)) in cases.chain([(causes[0], 0)]).enumerate() {

@@ -40,6 +40,8 @@ pub struct Registrar {
     heartbeat_at: Moment,
     /// The view changed: say everything as soon as the backlog is empty.
     say_all: bool,
+    /// See [`Self::take_failure`].
+    has_failure: bool,
     last_request: u64,
 }
 
@@ -57,6 +59,7 @@ impl Registrar {
             next_portion: now,
             heartbeat_at: now,
             say_all: true,
+            has_failure: false,
             last_request: 0,
         }
     }
@@ -79,15 +82,16 @@ impl Registrar {
                         effects.push(RegistrarEffect::Registered(*session));
                     }
                 }
-                self.lost(now, refused, self.config.retry_ms);
+                self.retry(now, refused);
             }
             RegistrarEvent::HeartbeatAnswered { missing, .. } => {
                 self.lost(now, missing, 0);
                 self.timer(now, effects);
             }
             RegistrarEvent::Failed { request } => {
+                self.has_failure = true;
                 if let Some(asked) = self.asked.remove(&request) {
-                    self.lost(now, asked.sessions, self.config.retry_ms);
+                    self.retry(now, asked.sessions);
                 }
             }
             RegistrarEvent::ViewChanged(view) => {
@@ -130,6 +134,12 @@ impl Registrar {
                 .sum::<usize>()
     }
 
+    /// Returns whether a heartbeat or a registration has failed since the last call. An owner may then report a live session as
+    /// offline.
+    pub(crate) fn take_failure(&mut self) -> bool {
+        std::mem::take(&mut self.has_failure)
+    }
+
     fn opened(
         &mut self,
         now: Moment,
@@ -168,6 +178,11 @@ impl Registrar {
         }
     }
 
+    fn retry(&mut self, now: Moment, sessions: Vec<SessionId>) {
+        self.has_failure |= !sessions.is_empty();
+        self.lost(now, sessions, self.config.retry_ms);
+    }
+
     /// These are not registered (any more): again, after a wait.
     fn lost(&mut self, now: Moment, sessions: Vec<SessionId>, wait_ms: u64) {
         if sessions.is_empty() {
@@ -203,7 +218,7 @@ impl Registrar {
             .map(|(_, asked)| asked)
             .collect();
         for asked in late {
-            self.lost(now, asked.sessions, self.config.retry_ms);
+            self.retry(now, asked.sessions);
         }
         if !self.backlog.is_empty() && self.next_portion <= now {
             let portion: Vec<SessionId> = self
@@ -246,7 +261,7 @@ impl Registrar {
                 None => ownerless.push(session),
             }
         }
-        self.lost(now, ownerless, self.config.retry_ms);
+        self.retry(now, ownerless);
         for (to, registrations) in by_owner {
             for part in registrations.chunks(self.config.max_batch) {
                 self.last_request += 1;
