@@ -250,6 +250,51 @@ async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiti
     }
 }
 
+/// Sends a message each way, so that one delivery crosses nodes wherever the home is.
+async fn exchange(clients: &mut [Raw; 2], accounts: [&str; 2], text: &str) {
+    for (from, to) in [(0, 1), (1, 0)] {
+        let text = format!("{text} {from}");
+        clients[from].say(accounts[to], &text).await;
+        for client in &mut *clients {
+            let arrival = async { while client.message().await.data_string.as_ref() != Some(&text) {} };
+            // Virtual time, and far less than the check interval.
+            let arrived = tokio::time::timeout(Duration::from_secs(10), arrival).await;
+            assert!(arrived.is_ok(), "{text} was not delivered live");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
+    // Neither a periodic check nor a view change may stand in for the delivery stream.
+    cluster.extra = "[sessions]\nundelivered_check_seconds = 90".to_owned();
+    cluster.membership = "suspicion_millis = 120000\n";
+    cluster.run_all().await;
+    let (alice, bob) = cluster.friends("alice", "bob").await;
+    let mut clients = [cluster.login(0, "alice").await, cluster.login(1, "bob").await];
+    for client in &mut clients {
+        client.offline().await;
+    }
+    exchange(&mut clients, [&alice, &bob], "before").await;
+
+    let keepalive_failure = Duration::from_secs(6);
+    cluster.cut(0, 1);
+    cluster.advance(keepalive_failure).await;
+    cluster.heal(0, 1);
+    cluster.advance(keepalive_failure).await;
+    exchange(&mut clients, [&alice, &bob], "healed").await;
+
+    cluster.kill(1);
+    cluster.spawn(1);
+    cluster.ready(1).await;
+    cluster.see_each_other(2).await;
+    clients[1] = cluster.login(1, "bob").await;
+    clients[1].offline().await;
+    cluster.advance(keepalive_failure).await;
+    exchange(&mut clients, [&alice, &bob], "restarted").await;
+}
+
 #[tokio::test]
 async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
