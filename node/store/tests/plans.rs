@@ -76,13 +76,15 @@ const WALKS: [&str; 3] = [
     "until_ms > ? AND version > ?",
 ];
 /// Searches that have to use these indexes: with another one they would read a conversation from its beginning.
-const SEARCHES: [(&str, &str); 8] = [
+const SEARCHES: [(&str, &str); 10] = [
     ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
     ("e.mid <= ?", "tim_event_order"),
     ("WHERE peer = ? AND kind = ?", "tim_owed_order"),
     ("m.message = k.wanted", "tim_message_key"),
     ("m.client_key = k.wanted", "tim_message_client"),
+    ("m.message BETWEEN k.wanted", "tim_message_key_partial"),
+    ("m.client_key BETWEEN k.wanted", "tim_message_client"),
     ("m.message = e.message", "tim_message_key"),
     ("m.client_key = e.client_key", "tim_message_client"),
 ];

@@ -310,12 +310,8 @@ impl Transaction {
                     .bytes(wanted);
             }
         }
-        let message = match self.engine() {
-            Engine::Sqlite | Engine::Postgres => "m.client_key IS NULL AND m.message",
-            Engine::MySql => "m.message",
-        };
         (
-            self.entries_by(message, by_message),
+            self.entries_by("m.message", by_message),
             self.entries_by("m.client_key", by_client),
         )
     }
@@ -329,14 +325,20 @@ impl Transaction {
             KeyColumn::Bytes("wanted"),
         ];
         Query::over(keys, summary("SELECT", "tim_message"), || {
-            let condition = format!("m.conversation = k.conversation AND {column} = k.wanted");
+            let within = match column == "m.message" && engine != Engine::MySql {
+                true => "m.conversation = k.conversation AND m.client_key IS NULL",
+                false => "m.conversation = k.conversation",
+            };
             let messages = match engine {
-                // `LIMIT` forces one search per key. With a plain join, PostgreSQL reads the whole of a partial index that it
-                // believes to be empty, and keeps that plan.
-                Engine::Postgres => {
-                    format!("LATERAL (SELECT * FROM tim_message m WHERE {condition} LIMIT 1) m ON true")
+                // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that reads the
+                // whole index. The order rules out the primary key; with `=`, the planner would ignore it.
+                Engine::Postgres => format!(
+                    "LATERAL (SELECT * FROM tim_message m WHERE {within} \
+                     AND {column} BETWEEN k.wanted AND k.wanted ORDER BY {column} LIMIT 1) m ON true"
+                ),
+                Engine::Sqlite | Engine::MySql => {
+                    format!("tim_message m ON {within} AND {column} = k.wanted")
                 }
-                Engine::Sqlite | Engine::MySql => format!("tim_message m ON {condition}"),
             };
             format!(
                 "SELECT k.place, {entry} FROM {keys} {join} {messages}",
