@@ -179,8 +179,7 @@ struct Model {
     states: HashMap<ConversationId, ConversationState>,
     entries: HashMap<ConversationId, Vec<KnownEntry>>,
     annotations: HashMap<ConversationId, Vec<(Seq, Annotations)>>,
-    /// Of the room.
-    members: HashMap<AccountId, RoomMember>,
+    members: HashMap<(ConversationId, AccountId), RoomMember>,
     cursors: HashMap<ConversationId, Seq>,
 }
 
@@ -207,7 +206,7 @@ impl Model {
             .iter()
             .flat_map(|submission| concerned(submission));
         let members: Vec<RoomMember> = concerned
-            .filter_map(|account| self.members.get(&account).cloned())
+            .filter_map(|account| self.members.get(&(batch.conversation, account)).cloned())
             .collect();
         let annotations = self.annotations.entry(batch.conversation).or_default();
         let found = Found {
@@ -234,7 +233,8 @@ impl Model {
                 annotations.extend(after.clone().map(|after| (*seq, after)));
             }
             for member in members {
-                self.members.insert(member.account.clone(), member.clone());
+                self.members
+                    .insert((batch.conversation, member.account.clone()), member.clone());
             }
             for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
                 if let Verdict::Store {
@@ -479,8 +479,10 @@ fn commits_from_the_cache_decide_as_the_model_does() {
 }
 
 fn assert_found(bug: PlantedBug) {
-    let fails = |rounds: Vec<Round>| block_on(compare(Engine::Postgres, &rounds, Some(bug))).is_err();
-    assert!(fixed_histories().any(fails), "the model missed {bug:?}");
+    let fails = |rounds: &[Round], bug| block_on(compare(Engine::Postgres, rounds, bug)).is_err();
+    let found = fixed_histories().find(|rounds| fails(rounds, Some(bug)));
+    let rounds = found.unwrap_or_else(|| panic!("the model missed {bug:?}"));
+    assert!(!fails(&rounds, None), "the history also fails without the bug");
 }
 
 #[test]
