@@ -18,9 +18,9 @@ use tim_store::{Admitted, Database, InboxDetails, InboxKey, InboxList, InboxQuer
 const CONVERSATIONS_PER_QUERY_MAX: usize = 2_500;
 /// Connections per database for a list that needs several statements. More would leave too few for commits.
 const CONNECTIONS_MAX: usize = 2;
-/// Conversations in all cached lists, which then take about 30 MB.
-const CACHED_CONVERSATIONS_MAX: u64 = 200_000;
-/// The fixed size of a cached list, counted in conversations.
+/// Rows in all cached lists, which then take about 30 MB.
+const CACHED_ROWS_MAX: u64 = 200_000;
+/// The fixed size of a cached list, counted in rows.
 const LIST_OVERHEAD: usize = 4;
 /// A list that is not used for this long is evicted.
 const CACHE_IDLE: Duration = Duration::from_secs(600);
@@ -31,10 +31,10 @@ pub(super) struct ListCache(Cache<AccountId, Arc<InboxList>>);
 impl Default for ListCache {
     fn default() -> Self {
         let weight = |_: &AccountId, list: &Arc<InboxList>| {
-            u32::try_from(list.conversations().len() + LIST_OVERHEAD).unwrap_or(u32::MAX)
+            u32::try_from(list.row_count() + LIST_OVERHEAD).unwrap_or(u32::MAX)
         };
         let cache = Cache::builder()
-            .max_capacity(CACHED_CONVERSATIONS_MAX)
+            .max_capacity(CACHED_ROWS_MAX)
             .weigher(weight)
             // The default policy would reject a long list in favour of many short ones.
             .eviction_policy(EvictionPolicy::lru())

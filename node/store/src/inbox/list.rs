@@ -11,7 +11,7 @@ use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::roster::{CONVERSATION, ListedConversation};
-use crate::schema::ACCOUNT_CONVERSATION;
+use crate::schema::{ACCOUNT_CONVERSATION, KEY_BYTES};
 use crate::seal::Place;
 use crate::sql::packed::{Packed, Unpacked, take, take_key};
 use crate::store::Database;
@@ -49,6 +49,12 @@ impl InboxList {
     #[must_use]
     pub fn conversations(&self) -> &[(InboxKey, ListedConversation)] {
         &self.conversations
+    }
+
+    /// Returns the number of stored rows, including those of devices. The list's memory is proportional to it.
+    #[must_use]
+    pub fn row_count(&self) -> usize {
+        self.stored.len() / KEY_BYTES
     }
 }
 

@@ -70,8 +70,10 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
             .map(|(_, listed)| listed.clone())
             .collect();
         found.sort();
-        let stored = database.conversations_of(&[(me.clone(), EPOCH)]).await.unwrap();
-        assert_eq!(stored, [Ok(found)]);
+        let stored = database.lists_of(&[(me.clone(), EPOCH)]).await;
+        let stored = stored.unwrap().remove(0).unwrap();
+        assert_eq!(list.row_count(), found.len() + stored.classes.len());
+        assert_eq!(stored.conversations, found);
     }
     let unchanged = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();
     assert!(Arc::ptr_eq(&list, &unchanged));
