@@ -61,11 +61,15 @@ impl Judge<'_> {
         let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());
         if let Some(row) = row.filter(|_| self.state.key_epoch != 0 && self.epoch_covers_members()) {
             let before = self.members.get(&row.account);
-            let (epoch, account) = (self.state.key_epoch, row.account.as_bytes());
+            // A deletion adds the bare account ID, which must not restore the term of a former member.
+            let (epoch, term) = (
+                self.state.key_epoch,
+                [b"member:".as_slice(), row.account.as_bytes()].concat(),
+            );
             let was_member = before.is_some_and(|before| before.standing.is_member());
             self.state.key_epoch = match (was_member, row.standing.is_member()) {
-                (false, true) => next_key_epoch(epoch, account),
-                (true, false) => previous_key_epoch(epoch, account),
+                (false, true) => next_key_epoch(epoch, &term),
+                (true, false) => previous_key_epoch(epoch, &term),
                 _ => epoch,
             };
         }

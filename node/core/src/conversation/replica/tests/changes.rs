@@ -9,7 +9,7 @@ use proptest::test_runner::RngSeed;
 
 use super::messenger::configure;
 use super::*;
-use crate::conversation::{Rank, Relation, Room, RoomMute, RoomSettings};
+use crate::conversation::{Rank, Relation, Room, RoomMute, RoomSettings, next_key_epoch};
 
 /// A data centre, the number of a request, and two choices within it.
 type Step = (usize, u8, usize, bool);
@@ -332,6 +332,16 @@ fn outsider_changes_the_key_epoch_only_below_level_3() {
             assert_eq!(west.state.key_epoch, east.state.key_epoch);
         }
     }
+}
+
+#[test]
+fn deleting_a_former_member_does_not_restore_its_key_epoch() {
+    let mut site = encrypted_room();
+    let with_member = site.state.key_epoch;
+    site.submit(in_room(4, "b", RoomOperation::Leave));
+    // The store applies this change when it detaches a deleted account.
+    let after_deletion = next_key_epoch(site.state.key_epoch, account("b").as_bytes());
+    assert_ne!(after_deletion, with_member);
 }
 
 #[test]
