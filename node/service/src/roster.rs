@@ -26,8 +26,11 @@ impl Service {
         if contact.is_none() {
             self.accounts.users.refuse_friends()?;
         }
-        let mut is_silent = false;
-        // An account that can be removed is in both conversation lists already.
+        // Between addresses, a block counts as an open request. Ending a silent block is silent too.
+        let is_silent = operation != Operation::AddFriend
+            && contact.is_none()
+            && Box::pin(self.exceeds_block_limit(&from.account, &peer)).await?;
+        // An account that can be removed is in the sender's conversation list already.
         if operation != Operation::RemoveFriend {
             if from.account == peer {
                 return Err(Refusal::OwnAccount.into());
@@ -38,10 +41,6 @@ impl Service {
             self.accounts.require(&peer).await?;
             if operation == Operation::AddFriend && !from.is_administered {
                 Box::pin(self.open_requests.admit(&self.runtime, &from.account, &peer)).await?;
-            }
-            // Between addresses, a block counts as an open request.
-            if operation == Operation::BlockAccount && contact.is_none() {
-                is_silent = Box::pin(self.exceeds_block_limit(&from.account, &peer)).await?;
             }
             match is_silent {
                 true => list_direct(&self.runtime.databases, &from.account, &peer).await?,
@@ -55,7 +54,7 @@ impl Service {
         Ok(draft)
     }
 
-    /// Returns whether a block must stay out of the blocked account's conversation list. A block is never refused.
+    /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A block is never refused.
     async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
         let listed = self.runtime.databases.listed(blocked).await?;
         let mut peers = listed.iter().filter_map(|listed| match &listed.what {

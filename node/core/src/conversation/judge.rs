@@ -325,7 +325,7 @@ impl Judge<'_> {
             // Who may speak for the system was decided before.
             Operation::System => Ok(Allowed::of(EntryKind::System, relations)),
             Operation::AddFriend => add_friend(relations, sender, peer),
-            Operation::RemoveFriend => remove_friend(relations, sender, peer),
+            Operation::RemoveFriend => remove_friend(relations, (sender, peer), submission.vouched),
             Operation::BlockAccount => block_account(relations, (sender, peer), submission.vouched),
             // An author can always revoke its message. Others learn only that they may not write here.
             Operation::Revoke(_) => on_target(EntryKind::Revoke).or_else(|_| as_sender(EntryKind::Revoke)),
@@ -450,8 +450,12 @@ fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Res
 }
 
 /// The rules of removing (section 12, rtype 6): both sides' friendship ends and the sender's own block; a block of the
-/// other side stays, and nothing is told to somebody who has blocked the sender.
-fn remove_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<Allowed, Refusal> {
+/// other side stays, and nothing is told to somebody who has blocked the sender, or if the removal `is_silent`.
+fn remove_friend(
+    relations: Relations,
+    (sender, peer): (&AccountId, &AccountId),
+    is_silent: bool,
+) -> Result<Allowed, Refusal> {
     if sender == peer || relations == Relations::default() {
         return Err(Refusal::NotRelated);
     }
@@ -459,6 +463,7 @@ fn remove_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> 
     let removed = relations.with(side, Relation::None);
     Ok(match relations.get(side.other()) {
         Relation::Blocked => Allowed::of(EntryKind::Unannounced, removed),
+        Relation::None if is_silent => Allowed::of(EntryKind::Unannounced, removed),
         Relation::None | Relation::Added => Allowed::of(
             EntryKind::FriendRemoved,
             removed.with(side.other(), Relation::None),

@@ -108,7 +108,7 @@ pub struct Submission {
     pub attempt: u32,
     /// The session's node has asked a room that both accounts are in, or whoever says it elsewhere, or has found that the
     /// message to be burnt was sent within a room: that stands in for friendship, and not against a block.
-    /// An account's conversation with itself always needs it. On a block, it means that the peer is not notified.
+    /// An account's conversation with itself always needs it. On a block or its removal, it means that the peer is not notified.
     pub vouched: bool,
     /// What is stored; opaque here, unless it makes or changes a room.
     pub body: Bytes,

@@ -134,7 +134,9 @@ async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
     // Eve has no conversation yet, and Bob has one.
     people.done("alice", BLOCK_ROSTER, &eve, None).await;
     people.at("eve").notice(BLOCK_ROSTER).await;
-    people.done("eve", BLOCK_ROSTER, &bob, None).await;
+    for rtype in [BLOCK_ROSTER, REMOVE_ROSTER, BLOCK_ROSTER] {
+        people.done("eve", rtype, &bob, None).await;
+    }
     people.cluster.advance(Duration::from_secs(1)).await;
     people.hears_nothing("bob").await;
     let blocked = people.list("eve", BLOCK_ROSTER_LIST, None).await.unwrap();
