@@ -96,12 +96,16 @@ impl Runner {
     }
 }
 
-/// Runs all seeds. Reports every violation, and shrinks the first.
-async fn check_seeds(mode: Mode, default: Range<u64>) {
-    let chosen = std::env::var("TIM_TEST_MODEL_SEEDS").ok().map(|seeds| {
+/// Returns the seeds of `TIM_TEST_MODEL_SEEDS`, or else `default`.
+fn seeds_or(default: Range<u64>) -> Range<u64> {
+    std::env::var("TIM_TEST_MODEL_SEEDS").map_or(default, |seeds| {
         let (from, to) = seeds.split_once("..").expect("TIM_TEST_MODEL_SEEDS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
-    });
+    })
+}
+
+/// Runs all seeds. Reports every violation, and shrinks the first.
+async fn check_seeds(mode: Mode, seeds: Range<u64>) {
     let runner = Runner::start(mode).await;
     let generate = match mode {
         Mode::CutDataCenters => generator::history_with_wrong_clocks,
@@ -109,7 +113,7 @@ async fn check_seeds(mode: Mode, default: Range<u64>) {
         _ => generator::history,
     };
     let mut first = None;
-    for seed in chosen.unwrap_or(default) {
+    for seed in seeds {
         if let Err(violation) = runner.run(&generate(seed)).await {
             eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
             first.get_or_insert((seed, violation));
@@ -123,35 +127,38 @@ async fn check_seeds(mode: Mode, default: Range<u64>) {
 
 #[tokio::test(start_paused = true)]
 async fn generated_histories_agree_with_the_model() {
-    check_seeds(Mode::Cluster, CLUSTER_SEEDS).await;
+    check_seeds(Mode::Cluster, seeds_or(CLUSTER_SEEDS)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn linked_data_centers_agree_with_the_model() {
-    check_seeds(Mode::DataCenters, 40..42).await;
+    check_seeds(Mode::DataCenters, seeds_or(40..42)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn cut_data_centers_converge() {
-    check_seeds(Mode::CutDataCenters, 44..47).await;
+    check_seeds(Mode::CutDataCenters, seeds_or(44..47)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn federated_clusters_converge() {
-    check_seeds(Mode::Federation, 0..2).await;
+    check_seeds(Mode::Federation, seeds_or(0..2)).await;
 }
 
-/// Each batch has new nodes, so that their databases stay small.
+/// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
 #[tokio::test(start_paused = true)]
 async fn full_ten_thousand_histories() {
-    for batch in 1..=100 {
+    let Range { start, end } = seeds_or(100..10_100);
+    for batch in start / 100..end.div_ceil(100) {
         let mode = match batch % 20 {
             0 => Mode::DataCenters,
             5 => Mode::Federation,
             10 => Mode::CutDataCenters,
             _ => Mode::Cluster,
         };
-        check_seeds(mode, batch * 100..(batch + 1) * 100).await;
+        let seeds = start.max(batch * 100)..end.min((batch + 1) * 100);
+        check_seeds(mode, seeds.clone()).await;
+        eprintln!("seeds {seeds:?} passed");
     }
 }
 
