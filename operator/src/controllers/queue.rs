@@ -63,7 +63,9 @@ where
             let permit = queue.stop.run_until_cancelled(queue.permits.acquire()).await;
             match (&permit, queue.objects.get(&key)) {
                 // Boxed, so that a waiting entry stays small.
-                (Some(Ok(_)), Some(latest)) => Box::pin(reconcile(latest)).await,
+                (Some(Ok(_)), Some(latest)) if !queue.stop.is_cancelled() => {
+                    Box::pin(reconcile(latest)).await
+                }
                 _ => Ok(Action::await_change()),
             }
         })
