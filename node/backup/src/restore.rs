@@ -10,7 +10,7 @@ use object_store::buffered::BufWriter;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_backup_format::{Manifest, Record, hex};
-use tim_catalogue::Report;
+use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
 use tim_core::map::PartitionMap;
@@ -170,7 +170,17 @@ async fn copy(backup: &Opened<'_>, writer: &Writer<'_>, files: Option<&Objects>)
     }
     backup.check_totals(&reader)?;
     tracing::info!("verifying the restored rows");
-    Box::pin(writer.finish(&written)).await
+    Box::pin(writer.finish(&written)).await.map_err(unfinished)
+}
+
+/// Gives every failure of the last step one code. The databases may be committed then, so the caller must keep the files.
+fn unfinished(report: Report) -> Report {
+    if *report.cause() == storage::RESTORE_FAILED {
+        return report;
+    }
+    let observed = format!("{} {}", report.cause().code, report.observed());
+    let remedy = format!("{}; then run the restore again", report.remedy());
+    Report::new(&storage::RESTORE_FAILED, observed).with_remedy(remedy)
 }
 
 /// Writes the file whose content the reader yields next. Files never change, so one of the same name and size is kept.

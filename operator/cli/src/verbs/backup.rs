@@ -3,6 +3,7 @@
 mod node;
 mod restore;
 
+pub(super) use restore::check_finished as check_restore_finished;
 pub use restore::run as restore;
 
 use crate::arguments::{BackupAction, BackupArguments, Global, S3Options, VerifyArguments};

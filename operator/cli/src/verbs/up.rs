@@ -63,6 +63,9 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     let directory = LocalDirectory::of(&parent);
     let files = files::choose(terminal, &directory, &arguments.files, arguments.dry_run)?;
     let clusters = load(&files, arguments)?;
+    for (_, loaded) in clusters.iter().filter(|_| !arguments.fresh) {
+        super::backup::check_restore_finished(&directory, &loaded.cluster.name_any())?;
+    }
     if arguments.dry_run {
         for (_, loaded) in &clusters {
             would_do(terminal, &directory, loaded, arguments)?;

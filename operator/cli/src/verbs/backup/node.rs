@@ -15,6 +15,9 @@ use tim_local::maintenance::{self, MaintenanceError};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
+/// Makes `tim-node restore` succeed without output if the databases have already been restored from the place.
+pub(super) const IF_EMPTY: &str = "--if-empty";
+
 pub(super) struct Node {
     pub(super) command: Command,
 }
@@ -66,7 +69,7 @@ impl Node {
         Ok(())
     }
 
-    /// Shows the progress, and returns the backup's manifest.
+    /// Shows the progress, and returns the backup's manifest, or null if there was nothing to do.
     pub(super) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
         let finished = Box::pin(self.finish(terminal));
         let Some(limit) = global.timeout else {
@@ -100,9 +103,11 @@ impl Node {
             .wait_with_output()
             .await
             .map_err(|error| Failure::unexpected(&error))?;
-        let manifest = serde_json::from_slice(&output.stdout)
-            .ok()
-            .filter(|_| output.status.success());
+        let manifest = match output.stdout.as_slice() {
+            [] if self.command.as_std().get_args().any(|word| word == IF_EMPTY) => Some(Value::Null),
+            printed => serde_json::from_slice(printed).ok(),
+        };
+        let manifest = manifest.filter(|_| output.status.success());
         let ended = || {
             Failure::new(
                 &command_line::BACKUP_PROCESS_FAILED,

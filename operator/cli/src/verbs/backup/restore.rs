@@ -1,6 +1,6 @@
 //! `tim restore`: creates a local cluster from its manifests and a backup, without starting it.
 
-use super::node::Node;
+use super::node::{IF_EMPTY, Node};
 use super::show;
 use crate::arguments::{Global, RestoreArguments};
 use crate::exit::Exit;
@@ -16,13 +16,14 @@ use tim_catalogue::{command_line, configuration, storage};
 use tim_crds::TimCluster;
 use tim_local::directory::{ClusterDirectory, LocalDirectory, RESERVED_NAMES};
 use tim_local::documents::{Loaded, Source};
-use tim_local::file::{FileError, Readers, read_optional, write_atomically, write_if_changed};
+use tim_local::file::{FileError, Readers, read_optional, remove_file, write_atomically, write_if_changed};
 use tim_local::lock::{Holder, LockError, SupervisorLock};
 use tim_local::objects::ObjectStore;
 use tim_local::process::ProcessId;
 use tim_local::view;
 
-/// Restores a backup. If that fails for a new cluster, nothing of the cluster stays in `.tim`.
+/// Restores a backup. If that fails for a new cluster, nothing of the cluster stays in `.tim`, unless the databases may have
+/// been committed: the next attempt would not copy the attachments again.
 ///
 /// # Errors
 /// The manifests or keys are unusable, the cluster has data, or `tim-node` reports a failure.
@@ -47,8 +48,12 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RestoreArgume
             .remedy("restore into another directory with --dir, or move .tim away first")
             .exit(Exit::Refused));
     }
+    let marker = unfinished_marker(&folder);
+    let is_repeated = marker.exists();
     let restored: Outcome<Value> = async {
         let mut node = node;
+        write_if_changed(&marker, b"", Readers::Everyone).map_err(|error| Failure::unexpected(&error))?;
+        node.command.args(is_repeated.then_some(IF_EMPTY));
         install(&directory, &keys)?;
         loaded.check_keys(&directory).map_err(source_failure)?;
         let cluster = loaded.cluster.clone();
@@ -57,10 +62,22 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RestoreArgume
         node.run(terminal, global).await
     }
     .await;
-    if restored.is_err() && is_new {
-        view::discard(&directory, &name).map_err(|error| Failure::unexpected(&error))?;
+    match &restored {
+        Err(failure) if is_repeated || may_have_committed(failure) => {}
+        Err(_) if is_new => view::discard(&directory, &name).map_err(|error| Failure::unexpected(&error))?,
+        _ => remove_file(&marker).map_err(|error| Failure::unexpected(&error))?,
     }
-    let manifest = restored?;
+    let mut manifest = restored?;
+    if manifest.is_null() {
+        let mut node = Node::new(
+            terminal,
+            "verify-backup",
+            ("--from", &arguments.place),
+            &arguments.s3,
+        )?;
+        node.command.arg("--without-key");
+        manifest = node.run(terminal, global).await?;
+    }
     show(
         terminal,
         global,
@@ -72,6 +89,33 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RestoreArgume
         Invocation::of(global, false).command("up")
     ));
     Ok(Exit::Done)
+}
+
+/// Exists from the start of a restore until it is known to be complete or refused.
+fn unfinished_marker(folder: &ClusterDirectory) -> PathBuf {
+    folder.root().join("restoring")
+}
+
+fn may_have_committed(failure: &Failure) -> bool {
+    [
+        &command_line::BACKUP_PROCESS_FAILED,
+        &command_line::WAIT_RAN_OUT,
+        &storage::BACKUP_INTERRUPTED,
+        &storage::RESTORE_FAILED,
+    ]
+    .iter()
+    .any(|cause| cause.code == failure.code())
+}
+
+/// Refuses a cluster whose restore is unfinished. If that has not reached the databases yet, nodes would start empty.
+pub(in crate::verbs) fn check_finished(directory: &LocalDirectory, name: &str) -> Outcome<()> {
+    if !unfinished_marker(&directory.cluster(name)).exists() {
+        return Ok(());
+    }
+    let observed = format!("the restore of {name} has not finished");
+    Err(Failure::new(&storage::RESTORE_UNFINISHED, observed)
+        .remedy("wait for tim restore, or run it again; to abandon it, use tim up --fresh")
+        .exit(Exit::Refused))
 }
 
 fn load(
