@@ -24,6 +24,18 @@ struct Shared {
     /// Connections with a lower number lose their data.
     silent_below: AtomicUsize,
     stopped: AtomicBool,
+    /// See [`Proxy::block`].
+    blocked_text: Mutex<Option<String>>,
+    blocked: AtomicUsize,
+}
+
+impl Shared {
+    fn blocks(&self, data: &[u8]) -> bool {
+        let text = self.blocked_text.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_found = (text.as_deref()).is_some_and(|text| String::from_utf8_lossy(data).contains(text));
+        self.blocked.fetch_add(usize::from(is_found), SeqCst);
+        is_found
+    }
 }
 
 impl Proxy {
@@ -69,6 +81,20 @@ impl Proxy {
         self.shared.silent_below.store(self.accepted(), SeqCst);
     }
 
+    /// Drops the first packet of a client that contains `text`, and all its later ones, which stalls the client at that
+    /// request. `None` blocks no further connections.
+    pub fn block(&self, text: Option<&str>) {
+        let mut blocked_text = (self.shared.blocked_text.lock()).unwrap_or_else(PoisonError::into_inner);
+        *blocked_text = text.map(str::to_owned);
+        self.shared.blocked.store(0, SeqCst);
+    }
+
+    /// Whether a connection has been blocked since the last call of [`Self::block`].
+    #[must_use]
+    pub fn has_blocked(&self) -> bool {
+        self.shared.blocked.load(SeqCst) > 0
+    }
+
     /// Closes the open connections.
     pub fn cut(&self) {
         let mut sockets = self.shared.sockets.lock().unwrap_or_else(PoisonError::into_inner);
@@ -107,9 +133,10 @@ fn forward(shared: &Arc<Shared>, client: TcpStream) -> Result<()> {
         let (mut from, mut to, shared) = (from.try_clone()?, to.try_clone()?, Arc::clone(shared));
         std::thread::spawn(move || {
             let is_silent = || number < shared.silent_below.load(SeqCst);
-            let mut buffer = [0; 16_384];
+            let (mut buffer, mut is_blocked) = ([0; 16_384], false);
             while let Ok(count @ 1..) = from.read(&mut buffer) {
-                if !is_silent() && to.write_all(&buffer[..count]).is_err() {
+                is_blocked = is_blocked || is_client && shared.blocks(&buffer[..count]);
+                if !is_silent() && !is_blocked && to.write_all(&buffer[..count]).is_err() {
                     break;
                 }
             }

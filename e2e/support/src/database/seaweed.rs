@@ -64,6 +64,12 @@ impl Seaweed {
         Ok(server)
     }
 
+    /// The port of the S3 API on 127.0.0.1.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     /// The URL of the S3 API.
     #[must_use]
     pub fn endpoint(&self) -> String {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod full_kills;
+
 use crate::common::{Place, ensure_node_program};
 use serde_json::Value;
 
