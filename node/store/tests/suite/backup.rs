@@ -13,6 +13,7 @@ use tim_store::rotation::{KeyState, RotationStep};
 use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
 use tokio::time::{sleep, timeout};
 
+use crate::database::PgBouncer;
 use crate::repartition::{HALF, Split, check_filled, fill, pairs};
 use crate::support::{
     CLUSTER, EPOCH, Engine, Fresh, KEY, Raw, database_name, on_every_engine, whole, within_limit,
@@ -239,7 +240,11 @@ async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: En
 }
 
 async fn full_snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
-    let databases = Databases::new(engine, 3).await;
+    snapshots_hold_prefixes(&Databases::new(engine, 3).await).await;
+}
+
+/// Returns the store after the writes have ended.
+async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
     let (store, map) = (databases.found().await, databases.even());
     let done = AtomicBool::new(false);
     let writing = async {
@@ -268,6 +273,24 @@ async fn full_snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
         done.store(true, Ordering::Relaxed);
     };
     tokio::join!(writing, checking);
+    store
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_backup_and_restore_work_through_pgbouncer() {
+    within_limit(async {
+        let mut source = Databases::new(Engine::Postgres, 2).await;
+        let mut target = Databases::new(Engine::Postgres, 2).await;
+        let pooler = PgBouncer::start(source.0[0].port(), "pool_mode = transaction").unwrap();
+        for fresh in source.0.iter_mut().chain(&mut target.0) {
+            fresh.dsn = fresh.dsn_through(pooler.port());
+        }
+        let backup = dump(&snapshots_hold_prefixes(&source).await).await;
+        assert!(!backup.0.is_empty());
+        let restored = target.restore_all(&target.even(), &backup).await;
+        assert_eq!(rows(&dump(&restored).await.0), rows(&backup.0));
+    })
+    .await;
 }
 
 async fn full_snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
