@@ -1,5 +1,6 @@
 //! What disturbs everybody, one by one.
 
+mod backup;
 mod drain;
 mod layout;
 mod operator;

@@ -1,7 +1,6 @@
 //! TimClusters, each in a namespace of its own; several at once.
 
 mod autoscaling;
-mod backup;
 mod certificates;
 mod chatting;
 mod coexistence;

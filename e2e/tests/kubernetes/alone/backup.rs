@@ -1,23 +1,31 @@
-//! A backup to SeaweedFS under chat, the loss of the namespace, and a restore with another layout.
+//! A backup to SeaweedFS under chat, during which the operator and the working node are killed; the loss of the namespace; and
+//! a restore with another layout.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
+use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
-use tim_client::wire::TimMessage;
+use tim_client::messenger;
+use tim_client::wire::{Encoding, TimMessage};
 use tim_client::{Client, Credentials, Options, Server};
 use tim_crds::backup::BackupPhase;
 use tim_crds::{API_VERSION, TimBackup, labels};
 use tim_e2e::chat_checker::{ACCOUNT_CANARY, Chat, PASSWORD, Plan, TEXT_CANARY};
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::progress::NO_TIMEOUT;
+use tim_e2e::kubernetes::command::run;
+use tim_e2e::kubernetes::progress::{NO_TIMEOUT, while_progressing};
+use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
+use tim_test_support::Proxy;
 use tim_test_support::database::Seaweed;
 use tokio::net::{TcpListener, TcpStream};
+
+use super::operator::kill_operator;
 
 /// The test cluster's host, as pods see it. It exists only in that cluster's network namespace.
 const HOST: &str = "198.18.0.1";
@@ -25,19 +33,23 @@ const CHAT: &str = "backup";
 const PAIRS: usize = 3;
 /// Messages that everybody sends and receives between two steps.
 const SOME: usize = 5;
+/// The person who sends the attachment, and takes no part in the chat.
+const AUTHOR: usize = 2 * PAIRS;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Result<()> {
     let seaweed = Seaweed::start()?;
+    let proxy = Proxy::start(seaweed.port())?;
     let s3 = json!({
         "bucket": Seaweed::BUCKET,
         "prefix": "eu/chat",
-        "endpoint": expose(&seaweed).await?,
+        "endpoint": expose(proxy.port()).await?,
         "credentialsSecretRef": {"name": "bucket"},
     });
     let mut saved = None;
     Sandbox::run("backup", async |sandbox| {
-        saved = Some(Box::pin(back_up(sandbox, &s3, &seaweed)).await?);
+        saved = Some(Box::pin(back_up(sandbox, &s3, &seaweed, &proxy)).await?);
         Ok(())
     })
     .await?;
@@ -64,18 +76,18 @@ struct Saved {
     acknowledged: Vec<usize>,
     /// Each person's account ID and history after the chat.
     accounts: Vec<(String, Vec<TimMessage>)>,
+    /// The number of the attachment's message, and its content.
+    attachment: (i64, Vec<u8>),
 }
 
-/// Forwards a port of [`HOST`] to SeaweedFS, which listens on loopback, and returns its URL.
-async fn expose(seaweed: &Seaweed) -> anyhow::Result<String> {
+/// Forwards a port of [`HOST`] to one of loopback, and returns its URL.
+async fn expose(port: u16) -> anyhow::Result<String> {
     let listener = TcpListener::bind((HOST, 0)).await?;
     let url = format!("http://{}", listener.local_addr()?);
-    let target = seaweed.endpoint().replace("http://", "");
     tokio::spawn(async move {
         while let Ok((mut pod, _)) = listener.accept().await {
-            let target = target.clone();
             tokio::spawn(async move {
-                let mut server = TcpStream::connect(target).await?;
+                let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
                 tokio::io::copy_bidirectional(&mut pod, &mut server).await
             });
         }
@@ -95,7 +107,14 @@ fn database(name: &str) -> Value {
     json!({"name": name, "dsnSecretRef": {"name": format!("chat-{name}"), "key": "dsn"}})
 }
 
-async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Result<Saved> {
+/// Each cluster has its own prefix, so that the restored one can have its files only from the backup.
+fn attachments(s3: &Value, prefix: &str) -> Value {
+    let mut s3 = s3.clone();
+    s3["prefix"] = prefix.into();
+    json!({"s3": s3})
+}
+
+async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy) -> anyhow::Result<Saved> {
     prepare(sandbox).await?;
     let spec = json!({
         "replicas": 2,
@@ -103,6 +122,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
         "partitioning": {"layout": [{"from": 0, "database": "d0"}, {"from": 524_288, "database": "d1"}]},
         "config": {"inline": {"sessions": {"per_account_max": 10}}},
         "backup": {"s3": s3},
+        "attachments": attachments(s3, "original"),
         // Kubernetes looks at a terminating namespace again only after half of its pods' longest grace period.
         "drain": {"timeoutSeconds": 10},
         "pod": {"terminationGracePeriodSeconds": 40},
@@ -110,6 +130,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_serving(2).await?;
     let server = cluster.service().await?;
+    let attachment = Box::pin(send_attachment(&server)).await?;
     let plan = Plan {
         pairs: PAIRS,
         ..Plan::named(CHAT)
@@ -118,16 +139,21 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
     chat.until_all_chat(SOME).await?;
 
     let (acknowledged, begin) = (chat.acknowledged(), Instant::now());
-    let output = sandbox.tim(&["backup", "chat", NO_TIMEOUT]).await?;
+    proxy.block(Some(&format!("PUT /{}/eu/chat/", Seaweed::BUCKET)));
+    let backing_up = Box::pin(sandbox.tim(&["backup", "chat", NO_TIMEOUT]));
+    let (output, ()) = tokio::try_join!(backing_up, Box::pin(interrupt(sandbox, proxy)))?;
     ensure!(output.success, "{output:?}");
     eprintln!(
-        "figure: backup in {:.1} s\n{}",
+        "figure: interrupted backup in {:.1} s\n{}",
         begin.elapsed().as_secs_f32(),
         output.stdout
     );
     let backups = sandbox.api::<TimBackup>().list(&Default::default()).await?;
     let status = backups.items.first().and_then(|backup| backup.status.clone());
     let status = status.context("no TimBackup")?;
+    ensure!(status.attempts > 1, "{status:?}");
+    let point = status.point_in_time.context("no point in time")?;
+    Box::pin(until_metrics(sandbox, point.0.as_second())).await?;
     let (backup_name, key) = (
         status.backup_name.context("no name")?,
         status.storage_key.context("no key")?,
@@ -138,6 +164,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
         "{output:?}"
     );
 
+    cluster.until_serving(2).await?;
     Box::pin(schedule_and_expire(sandbox, &cluster, seaweed)).await?;
     chat.until_all_chat(SOME).await?;
     let tally = chat.end().await?;
@@ -148,7 +175,87 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed) -> anyhow::Re
         key: sandbox.api::<Secret>().get(&key.secret_name).await?,
         acknowledged,
         accounts: histories(&log_in(&server).await?).await?,
+        attachment,
     })
+}
+
+/// Sends a file that fills several records of a backup.
+async fn send_attachment(server: &Server) -> anyhow::Result<(i64, Vec<u8>)> {
+    let patient = Server {
+        answer_timeout: tim_test_support::STALL_LIMIT,
+        ..server.clone()
+    };
+    tim_client::register(&patient, &credentials(AUTHOR), Encoding::Thrift).await?;
+    let client = connect(server, AUTHOR).await?;
+    let chat = messenger::Chat::Peer(client.node().to_owned());
+    let content: Vec<u8> = (0..150_000_u32).flat_map(u32::to_le_bytes).collect();
+    let size = content.len() as u64;
+    let file = client
+        .upload(&chat, "file", "text/plain", size, &content[..])
+        .await?;
+    let sent = client.send_attachment(&chat, &file, "").await?;
+    Ok((sent.mid.context("no number")?, content))
+}
+
+/// Kills the operator and the working node while the proxy stalls the backup's first upload.
+async fn interrupt(sandbox: &Sandbox, proxy: &Proxy) -> anyhow::Result<()> {
+    let stalled = async {
+        loop {
+            let backups = sandbox.api::<TimBackup>().list(&Default::default()).await?;
+            let node = backups.into_iter().find_map(|backup| backup.status?.node);
+            match node.filter(|_| proxy.has_blocked()) {
+                Some(node) => return anyhow::Ok(node),
+                None => tokio::time::sleep(POLL_INTERVAL).await,
+            }
+        }
+    };
+    let node = while_progressing(stalled)
+        .await
+        .context("waited for an upload")??;
+    kill_operator(&sandbox.surroundings.client).await?;
+    // The deletion alone would let the node drain, and finish the backup meanwhile.
+    sandbox
+        .surroundings
+        .signal("KILL", &sandbox.namespace, &node)
+        .await?;
+    sandbox
+        .kubectl(&["delete", "pod", &node, "--now", "--wait=false"])
+        .await?;
+    proxy.block(None);
+    Ok(())
+}
+
+/// Waits until the leader reports the cluster's backups as healthy, and `point` as the last success.
+async fn until_metrics(sandbox: &Sandbox, point: i64) -> anyhow::Result<()> {
+    let pods = Api::<Pod>::namespaced(sandbox.surroundings.client.clone(), OPERATOR_NAMESPACE);
+    let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={OPERATOR}"));
+    let namespace = format!("k8s_namespace_name=\"{}\"", sandbox.namespace);
+    let expected = [
+        ("tim_operator_leader", "", 1),
+        ("tim_operator_backup_healthy_ratio{", &namespace, 1),
+        ("tim_operator_backup_last_success_seconds{", &namespace, point),
+    ];
+    let mut seen = BTreeMap::new();
+    let reported = async {
+        loop {
+            let listed = pods.list(&selector).await?;
+            for address in listed.into_iter().filter_map(|pod| pod.status?.pod_ip) {
+                let url = format!("http://{address}:8080/metrics");
+                let metrics = run("curl", &["--silent", &url], None).await?.stdout;
+                let has = |(name, label, value): &(&str, &str, i64)| {
+                    let mut samples = metrics.lines().filter(|line| line.starts_with(name));
+                    samples.any(|line| line.contains(label) && line.ends_with(&format!(" {value}")))
+                };
+                if expected.iter().all(has) {
+                    return anyhow::Ok(());
+                }
+                seen.insert(address, metrics);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let outcome = while_progressing(reported).await;
+    outcome.with_context(|| format!("waited for {expected:?} in {seen:?}"))?
 }
 
 /// A scheduled backup replaces an earlier one, and leaves the one taken on request.
@@ -173,9 +280,9 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
         .await?;
     let all = backups.list(&Default::default()).await?.items;
     let (objects, _) = seaweed.contents()?;
-    // Another minute may have begun, so there can be a third.
+    // Another minute may have begun, so there can be a third. One object is the attachment.
     ensure!(
-        all.len() >= 2 && objects <= two_backups / 2 * all.len(),
+        all.len() >= 2 && objects <= 1 + (two_backups - 1) / 2 * all.len(),
         "{objects} objects for {all:?}"
     );
     Ok(())
@@ -183,7 +290,12 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
 
 /// The cluster waits for its key, does not start from a backup that does not exist, and starts once that is corrected.
 async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<Cluster> {
-    let spec = json!({"replicas": 2, "databases": [database("d1")], "restore": {"backupName": "mistyped", "s3": s3}});
+    let spec = json!({
+        "replicas": 2,
+        "databases": [database("d1")],
+        "attachments": attachments(s3, "restored"),
+        "restore": {"backupName": "mistyped", "s3": s3},
+    });
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_condition("Ready", "False", "TIM-K146").await?;
     ensure!(sandbox.api::<Secret>().get_opt("chat-storage").await?.is_none());
@@ -260,6 +372,12 @@ async fn compare(server: &Server, saved: &Saved) -> anyhow::Result<()> {
             .send_text(&restored[person ^ 1].0, "after the restore")
             .await?;
     }
+    let (author, mut content) = (connect(server, AUTHOR).await?, Vec::new());
+    let chat = messenger::Chat::Peer(author.node().to_owned());
+    author
+        .download(&chat, saved.attachment.0, .., &mut content)
+        .await?;
+    ensure!(content == saved.attachment.1, "the attachment differs");
     let compared: usize = restored.iter().map(|(_, history)| history.len()).sum();
     eprintln!(
         "figure: {} accounts and {} messages compared",
@@ -269,15 +387,22 @@ async fn compare(server: &Server, saved: &Saved) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn credentials(person: usize) -> Credentials {
+    Credentials::password(&format!("{ACCOUNT_CANARY}-{CHAT}-{person}"), PASSWORD, "")
+}
+
+async fn connect(server: &Server, person: usize) -> anyhow::Result<Client> {
+    let mut options = Options::new(server.clone(), credentials(person));
+    options.limits.login_timeout = tim_test_support::STALL_LIMIT;
+    let (client, mut events) = Box::pin(Client::connect(options)).await?;
+    tokio::spawn(async move { while events.next().await.is_some() {} });
+    Ok(client)
+}
+
 async fn log_in(server: &Server) -> anyhow::Result<Vec<Client>> {
     let mut clients = Vec::new();
     for person in 0..2 * PAIRS {
-        let credentials = Credentials::password(&format!("{ACCOUNT_CANARY}-{CHAT}-{person}"), PASSWORD, "");
-        let mut options = Options::new(server.clone(), credentials);
-        options.limits.login_timeout = tim_test_support::STALL_LIMIT;
-        let (client, mut events) = Box::pin(Client::connect(options)).await?;
-        tokio::spawn(async move { while events.next().await.is_some() {} });
-        clients.push(client);
+        clients.push(connect(server, person).await?);
     }
     Ok(clients)
 }
