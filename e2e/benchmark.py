@@ -186,6 +186,8 @@ def parse() -> argparse.Namespace:
     part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     part = parts.add_parser("backup", parents=[common], help="back up under load, and restore")
     part.set_defaults(part=backup)
+    workloads = ["restore", "load"]
+    part.add_argument("--workloads", nargs="*", choices=workloads, default=workloads, help="after an idle backup")
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
     part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000], help="stored messages")
     part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")

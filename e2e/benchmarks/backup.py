@@ -105,16 +105,20 @@ def backup(options: argparse.Namespace, root: Path) -> None:
     for engine in options.databases:
         for wanted in options.messages:
             with fresh_cluster(options, root, engine) as cluster:
+                started = time.monotonic()
                 messages = fill(cluster, options, wanted)
                 print(f"\n| Workload ({engine}, {messages:,} messages) | Result | Target |\n|---|---|---|")
+                row("Preparation", f"{time.monotonic() - started:.0f} s")
                 place = cluster.directory / "backup"
                 taken = timed(cluster, "backup", "--to", place)
                 size = taken.manifest["bytes"] / 2**20
                 row("Idle: backup", f"{taken.seconds:.1f} s, {size:,.0f} MiB", "120 s per million")
                 row("Idle: write pause, ms", str(taken.manifest["writePauseMs"]), "100")
-                restored = restore(cluster, root, engine, place, messages)
-                row("Restore", f"{restored.seconds:.1f} s", "300 s per million")
-                memory = f"{taken.mebibytes:.0f} / {restored.mebibytes:.0f}"
-                row("Peak memory of backup / restore, MiB", memory, "independent of the size")
+                row("Peak memory of the backup, MiB", f"{taken.mebibytes:.0f}", "independent of the size")
+                if "restore" in options.workloads:
+                    restored = restore(cluster, root, engine, place, messages)
+                    row("Restore", f"{restored.seconds:.1f} s", "300 s per million")
+                    row("Peak memory of the restore, MiB", f"{restored.mebibytes:.0f}", "independent of the size")
                 shutil.rmtree(place)
-                saturate(cluster, options, place)
+                if "load" in options.workloads:
+                    saturate(cluster, options, place)
