@@ -9,7 +9,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{Entry, Windows};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::session::{self, Event};
-use tim_store::{Admitted, Annotated, HistoryQuery, Position, PositionQuery};
+use tim_store::{Admitted, Annotated, HistoryQuery, Position, PositionQuery, StoreError};
 
 /// Fetches that run at once per database.
 pub(super) const FETCH_WORKERS: usize = 4;
@@ -31,6 +31,9 @@ pub(super) struct FetchJob {
     after: Option<Seq>,
     limit: u32,
 }
+
+/// A job's position, and the start of its first page.
+type Prefetched = (Admitted<Position>, Vec<Entry>);
 
 impl FetchJob {
     fn reader<'a>(&'a self, position: &'a Position) -> Reader<'a> {
@@ -84,9 +87,22 @@ impl Databases {
     }
 
     async fn fetch_all(&self, name: &DatabaseName, jobs: &[FetchJob]) {
-        let mut prefetched = Box::pin(self.prefetch(name, jobs)).await.into_iter().flatten();
+        let shared = Box::pin(self.prefetch(name, jobs)).await;
+        // One account's damaged row fails the shared statement, and must not block the others.
+        let is_damaged = matches!(
+            shared,
+            Some(Err(StoreError::DamagedRow { .. } | StoreError::RowTooNew { .. }))
+        );
+        let reads_singly = is_damaged && jobs.len() > 1;
+        let mut shared = shared.and_then(Result::ok).unwrap_or_default().into_iter();
         for job in jobs {
-            let event = match prefetched.next() {
+            let prefetched = if reads_singly {
+                let own = Box::pin(self.prefetch(name, std::slice::from_ref(job))).await;
+                own.and_then(|own| own.ok()?.pop())
+            } else {
+                shared.next()
+            };
+            let event = match prefetched {
                 Some((Ok(position), page)) => Box::pin(self.fetch(name, job, position, page)).await,
                 Some((Err(_), _)) => {
                     self.need_map.notify_one();
@@ -101,12 +117,13 @@ impl Databases {
         }
     }
 
-    /// Returns the position of each job, and as much of its first page as one statement for all of them yields.
+    /// Returns the position of each job, and as much of its first page as one statement for all of them yields. Returns
+    /// `None` if the database is known to be unavailable.
     async fn prefetch(
         &self,
         name: &DatabaseName,
         jobs: &[FetchJob],
-    ) -> Option<Vec<(Admitted<Position>, Vec<Entry>)>> {
+    ) -> Option<Result<Vec<Prefetched>, StoreError>> {
         if self.troubles.refuses_reads(name, crate::clock::now()) {
             return None;
         }
@@ -119,7 +136,10 @@ impl Databases {
         let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
         let result = database.positions(&queries).await;
         self.note(name, &result, false);
-        let positions = result.ok()?;
+        let positions = match result {
+            Ok(positions) => positions,
+            Err(error) => return Some(Err(error)),
+        };
         let share = (ENTRIES_PER_QUERY_MAX / jobs.len().max(1)) as u64;
         let mut ranges = Vec::with_capacity(jobs.len());
         for (job, position) in jobs.iter().zip(&positions) {
@@ -130,7 +150,7 @@ impl Databases {
         }
         let result = database.first_entries(&ranges).await;
         self.note(name, &result, false);
-        Some(positions.into_iter().zip(result.ok()?).collect())
+        Some(result.map(|pages| positions.into_iter().zip(pages).collect()))
     }
 
     async fn fetch(
