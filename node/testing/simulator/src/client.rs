@@ -299,7 +299,8 @@ impl World {
                 self.say_new(client, told, Operation::System);
             }
         }
-        let after = self.between(200 * MILLISECOND, 4 * SECOND);
+        let is_idle = self.options.has_idle_times() && !self.storm;
+        let after = self.between(200 * MILLISECOND, if is_idle { 50 } else { 4 } * SECOND);
         self.client_later(client, after, ClientAction::Act);
     }
 

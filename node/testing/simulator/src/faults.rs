@@ -59,6 +59,8 @@ impl World {
         self.storm = storm;
         let length = if storm {
             self.between(20, 60)
+        } else if self.options.has_idle_times() {
+            self.between(180, 260)
         } else {
             self.between(35, 60)
         } * SECOND;

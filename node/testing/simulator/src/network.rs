@@ -13,8 +13,6 @@ use crate::world::World;
 /// do. Longer than most look-ups after a login, far shorter than what repairs a registry.
 const LATE_CHANGES: u32 = 20;
 const LATE_MAX: u64 = SECOND;
-/// The share of deliveries that are lost without any other fault.
-const LOST_DELIVERIES: f64 = 0.01;
 
 /// One direction of a link.
 #[derive(Debug, Clone, Copy, Default)]
@@ -110,7 +108,8 @@ impl World {
             return;
         }
         let has_entries = matches!(&message, PeerMessage::Deliver(pushes) if !pushes[0].entries.is_empty());
-        if has_entries && self.options.has_lost_deliveries() && self.chance(LOST_DELIVERIES) {
+        let lost_share = self.options.lost_deliveries().filter(|_| has_entries);
+        if lost_share.is_some_and(|share| self.chance(share)) {
             return self.checker.trouble(self.now, self.now + MILLISECOND);
         }
         let boot = self.nodes[to].boot;

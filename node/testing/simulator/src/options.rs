@@ -273,10 +273,18 @@ impl Options {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
     }
 
-    /// Whether single deliveries are lost in quiet times, when no other fault makes sessions search.
-    pub(crate) fn has_lost_deliveries(&self) -> bool {
-        self.mutation
-            .map_or(self.seed % 2 == 1, |mutation| mutation == Mutation::MissedGap)
+    /// Whether the times between storms last minutes and have little traffic. Otherwise the next message, login or fault
+    /// repairs a lost delivery before a periodic check has to.
+    pub(crate) fn has_idle_times(&self) -> bool {
+        self.mutation == Some(Mutation::MissedGap)
+    }
+
+    /// The share of deliveries that are lost without any other fault.
+    pub(crate) fn lost_deliveries(&self) -> Option<f64> {
+        if self.has_idle_times() {
+            return Some(0.15);
+        }
+        (self.mutation.is_none() && self.seed % 2 == 1).then_some(0.01)
     }
 
     /// Whether ranges are split, moved and merged during the chat. Other planted bugs are looked for without that.
