@@ -122,6 +122,16 @@ impl SessionHistory {
     }
 }
 
+/// A former member of a room may still revoke its own message, and gets the echo.
+fn is_for_account(entry: &Truth, member: Member) -> bool {
+    let is_echo = entry.kind == EntryKind::RoomRevoke && entry.said_by == Some(member);
+    is_echo
+        || entry
+            .of_room
+            .as_ref()
+            .is_none_or(|told| told.contains(&member.account))
+}
+
 impl Checker {
     pub(crate) fn handed(&mut self, now: u64, handed: &Handed) {
         self.delivered += 1;
@@ -176,12 +186,7 @@ impl Checker {
         let conversation = self.conversations.get(&handed.conversation)?;
         match conversation.entries.get(handed.seq as usize - 1) {
             None => Some("it is not durable".to_owned()),
-            Some(entry)
-                if entry
-                    .of_room
-                    .as_ref()
-                    .is_some_and(|told| !told.contains(&handed.member.account)) =>
-            {
+            Some(entry) if !is_for_account(entry, handed.member) => {
                 Some("it is not for this account".to_owned())
             }
             Some(entry) if entry.tag != handed.tag => Some(format!("there is t{} in this place", entry.tag)),
