@@ -276,7 +276,8 @@ impl Options {
     /// Whether the times between storms last minutes and have little traffic. Otherwise the next message, login or fault
     /// repairs a lost delivery before a periodic check has to.
     pub(crate) fn has_idle_times(&self) -> bool {
-        self.mutation == Some(Mutation::MissedGap)
+        self.mutation
+            .map_or(self.seed % 10 == 9, |mutation| mutation == Mutation::MissedGap)
     }
 
     /// The share of deliveries that are lost without any other fault.

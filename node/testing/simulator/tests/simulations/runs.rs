@@ -40,6 +40,19 @@ fn full_storms_and_quiet_times_violate_nothing_for_more_seeds() {
     assert_invariants(2..=5);
 }
 
+/// Seeds that end in 9 have idle times, in which only a periodic check can repair a lost delivery.
+#[test]
+fn lost_deliveries_reach_idle_sessions() {
+    assert_eq!(run(&Options::new(9)).violations, []);
+}
+
+#[test]
+fn full_lost_deliveries_reach_idle_sessions_for_more_seeds() {
+    for seed in (19..100).step_by(10) {
+        assert_eq!(run(&Options::new(seed)).violations, [], "seed {seed}");
+    }
+}
+
 fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
     for seed in seeds {
         let report = run(&Options::new(seed));
