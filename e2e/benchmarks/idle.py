@@ -32,6 +32,7 @@ WAVE_COLUMNS = ("Logged in, s", "Backlog delivered, s", "Database CPU, s", "Node
 # Both builds use the same database, so the level is held at one that every release knows.
 CONFIG = """
 upgrade.hold_feature_level = 1
+accounts.allow_non_friend_messages = true
 sessions.per_account_max = 1000
 sessions.per_device_class_max = 1000
 sessions.login_interval_seconds = 0
