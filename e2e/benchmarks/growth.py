@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from .cluster import NAME
-from .deployment import SLOTS, Deployment, Shape, deployed, in_parallel, install
+from .deployment import SLOTS, Deployment, Shape, deployed, install
 from .load import (
     Run,
     await_load,
@@ -99,7 +99,8 @@ def compare(options: argparse.Namespace, root: Path, size: str, shapes: list[Sha
     with deployed(root, list(plans.values())) as deployments:
         clusters = dict(zip(plans, deployments, strict=True))
         report_idle(size, clusters)
-        in_parallel(fill, deployments)
+        for deployment in deployments:
+            fill(deployment)
         header("Build", size, "Run", *(title for title, _ in COLUMNS.values()))
         results: dict[Case, list[Run]] = {case: [] for case in clusters}
         for number in range(1, options.runs + 1):
