@@ -40,6 +40,8 @@ pub mod login {
     pub const EXTENSIONS: &str = "tim.extensions";
     /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
     pub const DEVICE: &str = "tim.device";
+    /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
+    pub const CREDENTIAL: &str = "tim.credential";
 }
 
 pub mod message {
@@ -63,6 +65,14 @@ pub mod message {
     pub const CONTENT_WITHHELD: &str = "tim.content_withheld";
     /// Key in `extend` of a message that was truncated for a client with small buffers. Its value is the original size in bytes.
     pub const TRUNCATED: &str = "tim.truncated";
+    /// Key of `extend`: the IDs of the mentioned accounts separated by commas, or [`EVERYONE`].
+    pub const MENTIONS: &str = "tim.mentions";
+    /// The value of [`MENTIONS`] that mentions all members of a room.
+    pub const EVERYONE: &str = "*";
+    /// Key of `extend`: with the value `1`, the sender has copied this message from another conversation.
+    pub const FORWARDED: &str = "tim.forwarded";
+    /// Key of `extend`, set by the server: the writer of this streamed message stopped before it had finished.
+    pub const INCOMPLETE: &str = "tim.incomplete";
     /// Key of `extend`: the ID of an uploaded attachment.
     pub const ATTACHMENT: &str = "tim.attachment";
     /// Key of `extend`, set by the server: the attachment's file name.

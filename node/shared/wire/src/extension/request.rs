@@ -1,5 +1,6 @@
 //! Requests of command 98.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
@@ -18,25 +19,26 @@ wire_struct! {
         optional 3 "peer" peer: String,
         /// A room.
         optional 4 "room" room: String,
-        /// `read`: the newest message read. `history`: only older messages are returned. `download`: the message.
+        /// `read`, `hide`, `clearHistory`: the newest message covered. `history`: only older messages are returned. Otherwise the message.
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `receipts`: the token from the previous response. `putKeys`: the token from `keys`.
+        /// `conversations`, `receipts`, `search`: the token from the previous response. `putKeys`: the token from `keys`.
+        /// `joinByLink`: the token from `createLink`.
         optional 7 "token" token: String,
-        /// `preferences`: whether the conversation is listed first.
+        /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is pinned.
         optional 8 "pinned" pinned: bool,
         /// `preferences`: whether notifications are off.
         optional 9 "muted" muted: bool,
-        /// `muteMember`: the member.
+        /// `muteMember`: the member. `removeReaction`: the reaction's author.
         optional 10 "account" account: String,
-        /// `muteMember`: the duration in seconds. 0 ends the mute.
+        /// `muteMember`: the duration in seconds. 0 ends the mute. `createLink`: how long the link is valid.
         optional 11 "seconds" seconds: i64,
         /// `configureRoom`: whether the room rejects messages and new members.
         optional 12 "closed" closed: bool,
         /// `configureRoom`: whether members see only the messages sent since they joined.
         optional 13 "historyHidden" history_hidden: bool,
-        /// `upload`: the file name.
+        /// `upload`: the file name. `findAccount`: the login name.
         optional 14 "name" name: String,
         /// `upload`: the media type.
         optional 15 "mediaType" media_type: String,
@@ -76,6 +78,24 @@ wire_struct! {
         optional 32 "proof" proof: Bytes,
         /// `joinNetwork`: at most 256 rooms to restore from other members' hosts.
         optional 33 "rooms" rooms: Vec<String>,
+        /// `history`: only newer messages are returned, oldest first. 0 starts at the beginning.
+        optional 34 "after" after: i64,
+        /// `search`: the substring to find. `appendMessage`: the piece.
+        optional 35 "text" text: String,
+        /// `configureRoom`: whether only the founder and the managers can send.
+        optional 36 "announcement" announcement: bool,
+        /// `copyAttachment`: the other account of the conversation that the copy is for.
+        optional 37 "toPeer" to_peer: String,
+        /// `copyAttachment`: the room that the copy is for.
+        optional 38 "toRoom" to_room: String,
+        /// `startMessage`, `appendMessage`, `finishMessage`: the `id` of the streamed message, chosen by the client.
+        optional 39 "messageId" message_id: i64,
+        /// `appendMessage`: the length in UTF-8 bytes of the text before this piece.
+        optional 40 "offset" offset: i64,
+        /// `startMessage`: the message's `extend`.
+        optional 41 "extend" extend: BTreeMap<String, String>,
+        /// `findAccount`: the account's domain, if it has one.
+        optional 42 "domain" domain: String,
     }
 }
 
@@ -98,7 +118,7 @@ pub mod op {
     pub const TYPING: &str = "typing";
     /// Stops an `account` from sending to a `room` for `seconds`.
     pub const MUTE_MEMBER: &str = "muteMember";
-    /// Sets `closed` or `historyHidden` of a `room`.
+    /// Sets `closed`, `historyHidden` or `announcement` of a `room`.
     pub const CONFIGURE_ROOM: &str = "configureRoom";
     /// Returns an `attachment` with the path to `PUT` its content to.
     pub const UPLOAD: &str = "upload";
@@ -140,6 +160,40 @@ pub mod op {
     pub const LEAVE_NETWORK: &str = "leaveNetwork";
     /// Returns a single-use login `token` for the caller's address.
     pub const ADDRESS_TOKEN: &str = "addressToken";
+    /// Returns the `messages` that contain `text`, newest first, from one conversation or from all of the caller's.
+    pub const SEARCH: &str = "search";
+    /// Removes a conversation from the caller's list until it has a message after `mid`.
+    pub const HIDE: &str = "hide";
+    /// Hides the messages up to `mid` from the caller, which is final.
+    pub const CLEAR_HISTORY: &str = "clearHistory";
+    /// Pins or unpins the message `mid` for everybody in the conversation.
+    pub const PIN_MESSAGE: &str = "pinMessage";
+    /// Returns a conversation's pinned `messages`.
+    pub const PINS: &str = "pins";
+    /// Removes the reaction of an `account` from the message `mid` of a `room`.
+    pub const REMOVE_REACTION: &str = "removeReaction";
+    /// Joins a `room` that the caller is invited to.
+    pub const ACCEPT_INVITATION: &str = "acceptInvitation";
+    /// Discards the caller's invitation to a `room`.
+    pub const DECLINE_INVITATION: &str = "declineInvitation";
+    /// Returns a `token` that admits its holders to a `room` until `expiresAt`.
+    pub const CREATE_LINK: &str = "createLink";
+    /// Invalidates every link to a `room`.
+    pub const REVOKE_LINKS: &str = "revokeLinks";
+    /// Joins the room of a link's `token`, and returns the `room`.
+    pub const JOIN_BY_LINK: &str = "joinByLink";
+    /// Returns the `account` whose login name is exactly `name`.
+    pub const FIND_ACCOUNT: &str = "findAccount";
+    /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it is removed.
+    pub const DEVICE_CREDENTIAL: &str = "deviceCredential";
+    /// Returns an `attachment` for `toPeer` or `toRoom` that has the content of the message `mid` and needs no upload.
+    pub const COPY_ATTACHMENT: &str = "copyAttachment";
+    /// Starts the streamed message `messageId` in a conversation.
+    pub const START_MESSAGE: &str = "startMessage";
+    /// Adds `text` at `offset` to the streamed message `messageId`.
+    pub const APPEND_MESSAGE: &str = "appendMessage";
+    /// Stores the streamed message `messageId`, and returns its `mid`.
+    pub const FINISH_MESSAGE: &str = "finishMessage";
 }
 
 /// Omits every field that names an account or holds users' text.

@@ -18,17 +18,17 @@ wire_struct! {
         optional 3 "event" event: TimEvent,
         /// Whether another page follows.
         optional 4 "more" more: bool,
-        /// The token for the next page, or for the next sync. `addressToken`: the login token.
+        /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`, `createLink`: the credential.
         optional 5 "token" token: String,
         /// `conversations`: those that are new or have changed.
         optional 6 "conversations" conversations: Vec<TimConversation>,
         /// `conversations`: the `key`s of those that are no longer listed.
         optional 7 "removed" removed: Vec<String>,
-        /// `history`: the page.
+        /// `history`, `search`, `pins`: the page.
         optional 8 "messages" messages: Vec<TimHistoryItem>,
         /// `receipts`: the page.
         optional 9 "receipts" receipts: Vec<TimReceipt>,
-        /// `upload`, `download`: the attachment.
+        /// `upload`, `download`, `copyAttachment`: the attachment.
         optional 10 "attachment" attachment: TimAttachment,
         /// `devices`: the account's named devices.
         optional 11 "devices" devices: Vec<TimDevice>,
@@ -54,6 +54,14 @@ wire_struct! {
         optional 21 "network" network: TimNetwork,
         /// `records`: the addresses whose record is left out because no host responded.
         optional 22 "unavailable" unavailable: Vec<String>,
+        /// `findAccount`: the account's ID.
+        optional 23 "account" account: String,
+        /// `joinByLink`: the room.
+        optional 24 "room" room: String,
+        /// `createLink`, `deviceCredential`: when the `token` expires, in Unix nanoseconds.
+        optional 25 "expiresAt" expires_at: i64,
+        /// `finishMessage`: the stored message.
+        optional 26 "mid" mid: i64,
     }
 }
 
@@ -97,6 +105,16 @@ wire_struct! {
         optional 17 "mutedUntil" muted_until: i64,
         /// Set if the conversation is end-to-end encrypted.
         optional 18 "encrypted" encrypted: bool,
+        /// How many of the unread messages mention the caller. Absent if none does.
+        optional 19 "mentions" mentions: i32,
+        /// Set if only the room's founder and managers can send.
+        optional 20 "announcement" announcement: bool,
+        /// Set if the caller is invited to the room and has not answered yet.
+        optional 21 "invited" invited: bool,
+        /// The account that has invited the caller.
+        optional 22 "invitedBy" invited_by: String,
+        /// The newest message that the caller has cleared. Clients delete their copies up to it.
+        optional 23 "clearedMid" cleared_mid: i64,
     }
 }
 
@@ -127,6 +145,10 @@ wire_struct! {
         optional 2 "editedAt" edited_at: i64,
         /// At most one per account.
         optional 3 "reactions" reactions: Vec<TimReaction>,
+        /// `search`: the other account of the message's direct conversation.
+        optional 4 "peer" peer: String,
+        /// `search`: the message's room.
+        optional 5 "room" room: String,
     }
 }
 
@@ -218,16 +240,22 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent {
-        /// `changed`, `read` or `typing`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `pins` or `profile`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
         /// The room.
         optional 3 "room" room: String,
-        /// `read`, `typing`: the account that reads or types.
+        /// The account that reads, types, streams a message or has changed its profile.
         optional 4 "account" account: String,
         /// `read`: the new read position.
         optional 5 "mid" mid: i64,
+        /// `piece`, `discarded`: the `id` of the streamed message.
+        optional 6 "messageId" message_id: i64,
+        /// `piece`: the length in UTF-8 bytes of the text before this piece.
+        optional 7 "offset" offset: i64,
+        /// `piece`: the text.
+        optional 8 "text" text: String,
     }
 }
 
@@ -240,4 +268,12 @@ pub mod event {
     pub const READ: &str = "read";
     /// An account is typing.
     pub const TYPING: &str = "typing";
+    /// A streamed message has grown.
+    pub const PIECE: &str = "piece";
+    /// A streamed message has ended without being stored.
+    pub const DISCARDED: &str = "discarded";
+    /// A conversation's pinned messages have changed.
+    pub const PINS: &str = "pins";
+    /// An account has changed its profile.
+    pub const PROFILE: &str = "profile";
 }
