@@ -147,6 +147,14 @@ impl From<Error> for Problem {
                 };
                 Self::new(status, cause, error.to_string()).with_wire(code)
             }
+            (Error::Refused(refused), ..) => {
+                let status = match code {
+                    ErrorCode::Parameters => StatusCode::BAD_REQUEST,
+                    ErrorCode::NotExist | ErrorCode::Account => StatusCode::NOT_FOUND,
+                    _ => StatusCode::CONFLICT,
+                };
+                Self::new(status, refused.cause, error.to_string()).with_wire(code)
+            }
             (Error::AccountExists, ..) => {
                 let observed = "an account with this name and domain already exists";
                 Self::new(StatusCode::CONFLICT, &causes::ACCOUNT_EXISTS, observed)

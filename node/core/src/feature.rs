@@ -35,6 +35,14 @@ pub enum Feature {
     DiskFullRefusal,
     /// The homes of a database server's conversations are on few nodes.
     GroupedHomes,
+    /// Room invitations and links, announcement rooms, pinned messages and the removal of reactions.
+    Invitations,
+    /// Hidden conversations, cleared history and mentions.
+    PersonalViews,
+    /// Messages that grow piece by piece.
+    StreamedMessages,
+    /// Credentials of named devices and bots, and copies of attachments.
+    Credentials,
 }
 
 impl Feature {
@@ -52,7 +60,11 @@ impl Feature {
             | Self::Convergence
             | Self::WebhookReferences
             | Self::DiskFullRefusal
-            | Self::GroupedHomes => FeatureLevel(3),
+            | Self::GroupedHomes
+            | Self::Invitations
+            | Self::PersonalViews
+            | Self::StreamedMessages
+            | Self::Credentials => FeatureLevel(3),
         }
     }
 }

@@ -11,12 +11,23 @@ pub use reasons::Explanation;
 use tim_catalogue::{Cause, Report, node, protocol, storage};
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::feature::FeatureLevel;
+use tim_wire::ErrorCode;
 
 /// A configured limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limit {
     pub key: &'static str,
     pub value: u32,
+}
+
+/// A refusal that a feature describes itself.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Refused {
+    /// The number that clients see.
+    pub code: ErrorCode,
+    pub cause: &'static Cause,
+    /// The cause and the remedy.
+    pub detail: String,
 }
 
 /// The error of every use case. It displays as a detail for the user, without a code.
@@ -90,6 +101,8 @@ pub enum Error {
     PushNotConfigured(&'static str),
     #[error("the push address is refused: {0}")]
     PushAddressRefused(String),
+    #[error("{}", .0.detail)]
+    Refused(Refused),
     /// Holds only the cause, because the full report names hosts and database users.
     #[error("{}", .0.what)]
     Database(&'static Cause),
@@ -110,6 +123,12 @@ impl From<Report> for Error {
 }
 
 impl Error {
+    /// A refusal that a retry does not change. `detail` names the cause and the remedy.
+    pub fn refused(code: ErrorCode, cause: &'static Cause, detail: impl Into<String>) -> Self {
+        let detail = detail.into();
+        Self::Refused(Refused { code, cause, detail })
+    }
+
     pub fn overloaded(detail: &str) -> Self {
         Self::Unavailable(&node::OVERLOADED, detail.to_owned())
     }
@@ -138,6 +157,7 @@ impl Error {
             Self::FeatureLevelTooLow(_) => &protocol::FEATURE_LEVEL_TOO_LOW,
             Self::Attachment(error) => error.cause(),
             Self::Network(error) => error.cause(),
+            Self::Refused(refused) => refused.cause,
             Self::KeysChanged => &protocol::KEYS_CHANGED,
             Self::EncryptionNotSetUp(_) => &protocol::ENCRYPTION_NOT_SET_UP,
             Self::PushNotConfigured(_) => &protocol::PUSH_NOT_CONFIGURED,

@@ -48,7 +48,7 @@ use async_recursion::async_recursion as boxed;
 
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
-pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError};
+pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};
 pub use principal::Principal;
 pub use rooms::names_another;
 pub use service::Service;

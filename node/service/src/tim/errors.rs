@@ -52,6 +52,7 @@ pub fn error_code(error: &Error) -> ErrorCode {
         Error::DeletionNotConfirmed => ErrorCode::PermissionDenied,
         Error::PushNotConfigured(_) => ErrorCode::Interface,
         Error::PushAddressRefused(_) => ErrorCode::Parameters,
+        Error::Refused(refused) => refused.code,
         Error::AccountExists => ErrorCode::HasExist,
         Error::WrongToken => ErrorCode::Token,
         Error::ManagedExternally | Error::RegistrationDisabled => ErrorCode::Interface,

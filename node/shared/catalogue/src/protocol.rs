@@ -338,6 +338,54 @@ pub static ADDRESS_UNAVAILABLE: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The send hook has refused a message.
+pub static REFUSED_BY_HOOK: Cause = Cause {
+    code: "TIM-P129",
+    name: "refused_by_hook",
+    reason: "RefusedByHook",
+    what: "The message is refused by moderation.",
+    why: "The endpoint in [send_hook] refused the message or edit. The error includes its reason.",
+    meaning: "Nothing was stored or delivered.",
+    remedy: "change the message as the reason says, or ask an administrator",
+    severity: Severity::Stays,
+};
+
+/// The send hook has given no valid response.
+pub static HOOK_UNAVAILABLE: Cause = Cause {
+    code: "TIM-P130",
+    name: "hook_unavailable",
+    reason: "HookUnavailable",
+    what: "The moderation service is unavailable.",
+    why: "The endpoint in [send_hook] failed, gave an invalid response or missed its deadline.",
+    meaning: "Nothing was stored or delivered.",
+    remedy: "retry later; an administrator can check the endpoint, or allow messages while it fails",
+    severity: Severity::Retried,
+};
+
+/// A piece does not continue a streamed message.
+pub static STREAM_INTERRUPTED: Cause = Cause {
+    code: "TIM-P131",
+    name: "stream_interrupted",
+    reason: "StreamInterrupted",
+    what: "The streamed message cannot be continued.",
+    why: "It was not started on this connection, it has ended or timed out, or the piece's offset leaves a gap.",
+    meaning: "The piece was not added. A message that has timed out is stored with its earlier text and marked as incomplete.",
+    remedy: "send the piece at the offset that the error names, or send the remaining text as a new message",
+    severity: Severity::Stays,
+};
+
+/// An invitation or a link does not admit the account.
+pub static INVITATION_INVALID: Cause = Cause {
+    code: "TIM-P132",
+    name: "invitation_invalid",
+    reason: "InvitationInvalid",
+    what: "The invitation is not valid.",
+    why: "The link is damaged, has expired or was revoked, or the account has no open invitation to the room.",
+    meaning: "The account has not joined the room.",
+    remedy: "ask the room's founder or a manager for a new invitation",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_SUPPORTED,
@@ -368,4 +416,8 @@ pub(crate) static ALL: &[&Cause] = &[
     &HOSTING_REFUSED,
     &NOT_FOR_ADDRESSES,
     &ADDRESS_UNAVAILABLE,
+    &REFUSED_BY_HOOK,
+    &HOOK_UNAVAILABLE,
+    &STREAM_INTERRUPTED,
+    &INVITATION_INVALID,
 ];
