@@ -65,6 +65,26 @@ impl Change {
         }
     }
 
+    /// Returns who is notified of a stored submission that pins or unpins a message.
+    #[must_use]
+    pub fn of_pins(submission: &Submission) -> Option<Self> {
+        match submission.operation {
+            Operation::Pin => {
+                let parties = [submission.sender.clone(), submission.peer.clone()];
+                (!parties.iter().any(AccountId::is_reserved)).then(|| Self {
+                    affected: parties.iter().cloned().collect(),
+                    parties: Some(parties),
+                    scope: Scope::Affected,
+                })
+            }
+            Operation::Room(RoomOperation::Pin) => Some(Self {
+                scope: Scope::Members,
+                ..Self::default()
+            }),
+            _ => None,
+        }
+    }
+
     /// The peer is notified only if it also gets a notice, so that a silent block stays silent.
     fn of_contact(submission: &Submission, kind: EntryKind) -> Self {
         let (sender, peer) = (submission.sender.clone(), submission.peer.clone());
@@ -83,13 +103,14 @@ impl Change {
             Op::Message | Op::Application | Op::Revoke(_) | Op::Edit(_) | Op::React(_) | Op::Delete(_) => {
                 return None;
             }
-            Op::Rekey | Op::Grants | Op::MemberList => return None,
+            Op::Rekey | Op::Grants | Op::MemberList | Op::Pin | Op::Unreact(_) => return None,
             Op::Create | Op::Modify | Op::Configure | Op::Cancel | Op::Restate | Op::Encrypt => {
                 Scope::Members
             }
             Op::Mute => Scope::Leaders,
             _ if outcome.moves.is_some() || outcome.is_retry => Scope::Members,
             Op::Block => Scope::Affected,
+            Op::Invite | Op::Accept | Op::Decline | Op::JoinByLink => Scope::Leaders,
             Op::Join | Op::Refuse | Op::Pull | Op::Kick | Op::Ban | Op::Leave | Op::Admit | Op::Dismiss => {
                 Scope::Leaders
             }
@@ -97,9 +118,9 @@ impl Change {
         let moved = outcome
             .moves
             .map(|(RoomMove::Joined(account) | RoomMove::Left(account))| account);
-        let muted = (operation == Op::Mute).then_some(&submission.peer);
+        let target = matches!(operation, Op::Mute | Op::Invite | Op::Kick).then_some(&submission.peer);
         let affected = [&submission.sender].into_iter().chain(outcome.audience);
-        let affected = affected.chain(moved).chain(muted);
+        let affected = affected.chain(moved).chain(target);
         Some(Self {
             parties: None,
             affected: affected

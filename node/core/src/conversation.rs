@@ -34,6 +34,7 @@ mod erasure;
 mod judge;
 mod keys;
 mod member_state;
+mod pins;
 mod refusal;
 mod relation;
 pub mod replica;
@@ -58,7 +59,8 @@ pub use keys::{
     Grants, KeyOperation, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES,
     MAX_SESSION_BYTES, MemberList, next_key_epoch,
 };
-pub use member_state::{Flag, MemberState, MemberStateChange};
+pub use member_state::{Flag, MemberState, MemberStateChange, Prefix};
+pub use pins::{MAX_PINS, PinChange, Pins};
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
 pub use replica::{

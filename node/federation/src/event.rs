@@ -257,6 +257,8 @@ impl Header {
             class == Class::Registers || self.writes.is_empty(),
             "unexpected writes",
         )?;
+        // Version 0.2.0 cannot decode them, and all clusters must refuse the same events.
+        require(!self.writes.iter().any(Write::needs_invitations), "unknown write")?;
         require(
             class == Class::Content || self.client_id.is_none(),
             "unexpected client ID",

@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::listing::list_room;
 use crate::principal::Principal;
 use crate::service::Service;
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
 use tim_core::conversation::{
@@ -26,8 +27,20 @@ const ALIGNED_AT_ONCE: usize = 4;
 
 /// Whether an operation applies to an account other than its sender.
 pub fn names_another(operation: RoomOperation) -> bool {
-    use RoomOperation::{Ban, Kick, Pull, Refuse};
-    matches!(operation, Refuse | Pull | Kick | Ban)
+    use RoomOperation::{Ban, Invite, Kick, Pull, Refuse};
+    matches!(operation, Refuse | Pull | Invite | Kick | Ban)
+}
+
+/// Returns the body of a notice about an account's membership.
+pub(crate) fn notice(
+    from: &Principal,
+    (room, target): (&RoomId, &AccountId),
+    text: String,
+) -> (Bytes, ContentHash) {
+    let mut notice = TimMessage::direct(target.as_str(), BUSINESS);
+    notice.room_tid = Some(Tid::of(room.as_str()));
+    notice.data_string = (!text.is_empty()).then_some(text);
+    Envelope::seal(notice, &from.address, Some(Tid::of(target.as_str())), None)
 }
 
 impl Service {
@@ -135,13 +148,13 @@ impl Service {
             }
             Box::pin(self.list_outsider(&found, (&from.account, &target), operation)).await?;
         }
+        let invites =
+            operation == Pull && Box::pin(self.needs_consent(&from.account, (&room, &target))).await?;
         if matches!(operation, Join | Block | Pull) {
             list_room(&self.runtime.databases, &target, &room).await?;
         }
-        let mut notice = TimMessage::direct(target.as_str(), BUSINESS);
-        notice.room_tid = Some(Tid::of(room.as_str()));
-        notice.data_string = (!text.is_empty()).then_some(text);
-        let sealed = Envelope::seal(notice, &from.address, Some(Tid::of(target.as_str())), None);
+        let sealed = notice(from, (&room, &target), text);
+        let operation = if invites { RoomOperation::Invite } else { operation };
         Ok(Draft::in_room(from, (room, target), operation, sealed))
     }
 
@@ -200,9 +213,13 @@ impl Service {
         Ok(self.runtime.databases.room(room).await?.filter(|_| exists))
     }
 
-    /// Like [`Self::room`], for several rooms in any order.
+    /// Like [`Self::room`], for several rooms in any order. Of a private room, only members and invitees get more than the ID.
     #[crate::boxed]
-    pub async fn rooms(&self, rooms: Vec<RoomId>) -> Result<Vec<Arc<Room>>, Error> {
+    pub async fn rooms(
+        &self,
+        viewer: &AccountId,
+        rooms: Vec<RoomId>,
+    ) -> Result<Vec<(RoomId, Option<Arc<Room>>)>, Error> {
         let aligned = rooms.into_iter().map(|room| async move {
             Ok::<_, Error>(self.accounts.align_room(&room).await?.then_some(room))
         });
@@ -212,10 +229,18 @@ impl Service {
             .await?;
         let existing: Vec<RoomId> = existing.into_iter().flatten().collect();
         let found = self.runtime.databases.rooms(&existing).await?;
-        Ok(found
+        let found = found.into_iter().flatten().filter(|room| !room.cancelled);
+        let (private, open): (Vec<_>, Vec<_>) = found.partition(|room| room.private);
+        let standings = self.runtime.databases.standings_in(&private, viewer).await?;
+        let is_shown = standings
+            .iter()
+            .map(|standing| standing.is_member() || standing.is_invited());
+        let all = private
             .into_iter()
-            .flatten()
-            .filter(|room| !room.cancelled)
+            .zip(is_shown)
+            .chain(open.into_iter().map(|room| (room, true)));
+        Ok(all
+            .map(|(room, is_shown)| (room.id.clone(), is_shown.then_some(room)))
             .collect())
     }
 

@@ -7,11 +7,15 @@ use crate::relationship_rates::RelationshipRates;
 use crate::service::Service;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
-use tim_core::conversation::RoomOperation;
+use tim_catalogue::protocol;
+use tim_core::conversation::{Refusal, RoomOperation, Standing};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
+use tim_core::placement;
 use tim_core::rate::Rate;
 use tim_node_runtime::clock;
 use tim_store::Listed;
+use tim_wire::ErrorCode;
 
 /// The longest text of a notice.
 const NOTICE_BYTES_MAX: usize = 1 << 10;
@@ -70,6 +74,73 @@ impl Service {
             }
         );
         Box::pin(self.limit_rooms((&from.account, owner), room, joins)).await
+    }
+
+    /// Returns whether adding `invitee` to a room must be an invitation. Fails if that would exceed a limit.
+    pub(crate) async fn needs_consent(
+        &self,
+        sender: &AccountId,
+        (room, invitee): (&RoomId, &AccountId),
+    ) -> Result<bool, Error> {
+        let is_required = self.runtime.config.rooms.invitations_need_consent && sender != invitee;
+        if !is_required || self.are_friends(invitee, sender).await? {
+            return Ok(false);
+        }
+        self.require_feature(Feature::Invitations)?;
+        let known = self.runtime.databases.rooms_of(invitee).await?;
+        let standing = known
+            .iter()
+            .find(|(id, _)| id == room)
+            .map(|(_, standing)| *standing);
+        if !matches!(
+            standing,
+            Some(Standing::MEMBER | Standing::APPLIED | Standing::INVITED)
+        ) {
+            let open = known.into_iter().filter(|(_, standing)| standing.is_invited());
+            self.limit_invitations(open.map(|(room, _)| room).collect())
+                .await?;
+            self.limit_key_holders(room).await?;
+        }
+        Ok(true)
+    }
+
+    async fn limit_invitations(&self, open: Vec<RoomId>) -> Result<(), Error> {
+        let (key, value) = (
+            "rooms.open_invitations_max",
+            self.runtime.config.rooms.open_invitations_max,
+        );
+        if open.len() < value as usize {
+            return Ok(());
+        }
+        // The invitee no longer sees an invitation to a cancelled room.
+        let open = self.runtime.databases.rooms(&open).await?;
+        if open.iter().flatten().filter(|room| !room.cancelled).count() < value as usize {
+            return Ok(());
+        }
+        self.runtime.metrics.limit_reached(key);
+        let detail = format!(
+            "the account has too many open invitations ({key} is {value}): become its friend, or send it a link"
+        );
+        Err(Error::refused(
+            ErrorCode::OverEntry,
+            &protocol::REFUSED_BY_A_RULE,
+            detail,
+        ))
+    }
+
+    /// In an encrypted room, each sender encrypts its keys for the invitees too.
+    async fn limit_key_holders(&self, room: &RoomId) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        if databases.key_epoch(&placement::room_conversation(room)).await? == 0 {
+            return Ok(());
+        }
+        let holders = databases
+            .room_accounts(room, &[Standing::MEMBER, Standing::INVITED])
+            .await?;
+        match holders.len() < self.runtime.config.limits.encrypted_room_members_max as usize {
+            true => Ok(()),
+            false => Err(Refusal::RoomFull.into()),
+        }
     }
 
     fn count_relationship_change(&self, sender: &AccountId, addressee: &str) -> Result<(), Error> {

@@ -245,7 +245,7 @@ impl Database {
                 let client_key = self.client_key(submission);
                 let sealed = match submission.operation {
                     // Who is told is known only when it is decided.
-                    Operation::Room(_) => None,
+                    Operation::Room(_) | Operation::Pin => None,
                     operation if replicates || operation.on_keys().is_some() => None,
                     _ => Some(self.seal_entry(&conversation, submission)?),
                 };

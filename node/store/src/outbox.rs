@@ -63,7 +63,10 @@ impl MessageChange {
     fn of(operation: Operation) -> Option<(Self, Mid)> {
         Some(match operation {
             Operation::Edit(mid) | Operation::Room(RoomOperation::Edit(mid)) => (Self::Edited, mid),
-            Operation::React(mid) | Operation::Room(RoomOperation::React(mid)) => (Self::Reacted, mid),
+            Operation::React(mid)
+            | Operation::Room(RoomOperation::React(mid) | RoomOperation::Unreact(mid)) => {
+                (Self::Reacted, mid)
+            }
             Operation::Revoke(mid) | Operation::Room(RoomOperation::Revoke(mid)) => (Self::Revoked, mid),
             Operation::Burn(mid) => (Self::Burnt, mid),
             Operation::Delete(mid) | Operation::Room(RoomOperation::Delete(mid)) => (Self::Deleted, mid),

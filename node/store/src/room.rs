@@ -7,8 +7,10 @@ pub use load::StandingQuery;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::replica::Register;
-use tim_core::conversation::{MemberRegisters, Room, RoomMember, RoomSettings, Standing, Window, Windows};
-use tim_core::id::{AccountId, Slot};
+use tim_core::conversation::{
+    MemberRegisters, Pins, Room, RoomMember, RoomSettings, Standing, Window, Windows,
+};
+use tim_core::id::{AccountId, Seq, Slot};
 
 use crate::contents::Fields;
 use crate::error::StoreError;
@@ -20,7 +22,7 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 /// What of a member's row nobody reads without the storage key. What follows it came later, and may be missing: the application
-/// that waits for its answer, the registers, the mute with its register, and the mute's lock.
+/// that waits for its answer, the registers, the mute with its register, the mute's lock, and the invitation with the pins.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,
@@ -36,12 +38,18 @@ impl Database {
         room: &Room,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let sealed = match room.settings == RoomSettings::default() {
-            true => self.encrypt(room_place(&[conversation]), room)?,
-            false => self.encrypt(
-                room_place(&[conversation]),
-                &(room, room.settings, room.settings.locks),
-            )?,
+        let (keys, settings) = ([conversation], room.settings);
+        let newer = (
+            settings.announcement,
+            settings.locks.announcement,
+            settings.link_epoch,
+        );
+        let sealed = if settings == RoomSettings::default() {
+            self.encrypt(room_place(&keys), room)?
+        } else if newer == (false, false, 0) {
+            self.encrypt(room_place(&keys), &(room, settings, settings.locks))?
+        } else {
+            self.encrypt(room_place(&keys), &(room, settings, settings.locks, newer))?
         };
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
@@ -58,6 +66,12 @@ impl Database {
         let mut room: Room = fields.required().map_err(undecodable)?;
         room.settings = fields.added().map_err(undecodable)?;
         room.settings.locks = fields.added().map_err(undecodable)?;
+        let settings = &mut room.settings;
+        (
+            settings.announcement,
+            settings.locks.announcement,
+            settings.link_epoch,
+        ) = fields.added().map_err(undecodable)?;
         Ok(room)
     }
 
@@ -80,6 +94,16 @@ impl Database {
             member.registers.map(|all| all.muted).unwrap_or_default(),
         );
         let sealed = match member.registers {
+            _ if member.invited_at != Seq(0) || member.pins != Pins::default() => {
+                let older = (
+                    secret,
+                    member.applied,
+                    member.registers,
+                    mute,
+                    member.is_mute_locked,
+                );
+                self.encrypt(member_place(&keys), &(older, member.invited_at, &member.pins))?
+            }
             _ if mute != Default::default() => self.encrypt(
                 member_place(&keys),
                 &(
@@ -138,6 +162,8 @@ impl Database {
             registers,
             muted_until_ms,
             is_mute_locked: fields.added().map_err(undecodable)?,
+            invited_at: fields.added().map_err(undecodable)?,
+            pins: fields.added().map_err(undecodable)?,
         })
     }
 

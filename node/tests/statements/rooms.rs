@@ -684,9 +684,18 @@ async fn data_of(person: &mut Person, rooms: &[&str]) -> BTreeMap<String, TimRoo
 }
 
 async fn room_data(stage: &Stage) {
-    let (alice, _bob, room) = room_of_two(stage, PRIVATE).await;
+    let (alice, mut bob, room) = room_of_two(stage, PRIVATE).await;
     let mut carol = stage.person(stage.far(), "carol").await;
-    let found = data_of(&mut carol, &[&room, "9Du8P7srDKT"]).await;
+    let only_type = TimRoomBean {
+        gtype: Some(1),
+        ..TimRoomBean::default()
+    };
+    assert_eq!(
+        data_of(&mut carol, &[&room]).await[&room],
+        only_type,
+        "an outsider"
+    );
+    let found = data_of(&mut bob, &[&room, "9Du8P7srDKT"]).await;
     assert_eq!(
         found.keys().collect::<Vec<_>>(),
         [&room],

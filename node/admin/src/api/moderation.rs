@@ -1,4 +1,4 @@
-//! Moderation: deleting messages, muting members, and closing rooms.
+//! Moderation: deleting messages and reactions, muting members, and closing rooms.
 
 use super::OrProblem;
 use super::body::{Body, Path};
@@ -29,6 +29,8 @@ pub(super) struct RoomSettings {
     closed: Option<bool>,
     /// Whether members can read only the messages sent during their membership. `false` needs the `admin` role.
     history_hidden: Option<bool>,
+    /// Whether only the founder and the managers can send.
+    announcement: Option<bool>,
 }
 
 /// Deletes a message between two accounts.
@@ -79,6 +81,32 @@ async fn delete(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Removes an account's reaction to a message in a room.
+///
+/// Members receive an empty reaction from that account.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}/reactions/{account}", tag = "moderation", security(("token" = ["operate"])),
+    operation_id = "removeReaction", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`)."), ("account" = String, Path, description = "Account ID of the reaction's author.")),
+    responses((status = 204, description = "The account has no reaction to the message."), OrProblem))]
+pub(super) async fn remove_reaction(
+    caller: Caller<Operate>,
+    Path((room, number, account)): Path<(String, String, String)>,
+) -> Result<StatusCode, Problem> {
+    let service = Arc::clone(&caller.service);
+    let (room, mid) = (
+        rooms::room_id(&service, "room", &room)?,
+        operations::message_number(&number)?,
+    );
+    let concerned = Concerned::from(&room).account(&account);
+    let author = operations::account("account", &account)?;
+    let work = async move {
+        let system = Principal::system();
+        let removed = service.remove_reaction(&system, (&room, mid), &author).await;
+        removed.map_err(Problem::of_message)
+    };
+    caller.change("remove_reaction", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// Mutes a member of a room, or ends the mute.
 ///
 /// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and rejoins.
@@ -104,7 +132,7 @@ pub(super) async fn mute(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Closes or reopens a room, or hides its earlier history from new members.
+/// Closes or reopens a room, hides its earlier history from new members, or lets only its leaders send.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation", security(("token" = ["operate"])),
     operation_id = "configureRoom", params(("room" = String, Path, description = "Room ID.")),
     request_body = RoomSettings, responses((status = 204, description = "The settings were changed."), OrProblem))]
@@ -120,6 +148,8 @@ pub(super) async fn configure(
     let change = RoomConfiguration {
         closed: given.closed,
         history_hidden: given.history_hidden,
+        announcement: given.announcement,
+        link_epoch: None,
     };
     let work = async move {
         Ok(service

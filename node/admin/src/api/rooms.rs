@@ -55,6 +55,8 @@ pub(super) struct Room {
     closed: bool,
     /// Whether members can read only the messages sent during their membership.
     history_hidden: bool,
+    /// Whether only the founder and the managers can send.
+    announcement: bool,
     /// Number of members.
     members: u32,
     /// Maximum number of members (`limits.room_members_max`).
@@ -143,7 +145,7 @@ pub(super) fn page_of(all: Vec<String>, page: Page) -> Result<(Vec<String>, Opti
     Ok((listed, next))
 }
 
-fn accounts(all: &[AccountId], page: Page) -> Result<Json<Accounts>, Problem> {
+pub(super) fn accounts(all: &[AccountId], page: Page) -> Result<Json<Accounts>, Problem> {
     let names = all.iter().map(|account| account.as_str().to_owned());
     let (accounts, next) = page_of(names.collect(), page)?;
     Ok(Json(Accounts { accounts, next }))
@@ -203,6 +205,7 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
         private: found.private,
         closed: found.settings.closed,
         history_hidden: found.settings.history_hidden,
+        announcement: found.settings.announcement,
         members: found.members,
         members_max: service.runtime.config.limits.room_members_max,
         created_unix_millis: found.created_ns / 1_000_000,
@@ -284,10 +287,11 @@ pub(super) async fn banned(
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.
 ///
-/// A private room needs the `admin` role.
+/// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a friend of `by` is
+/// only invited; `acceptInvitation` makes it a member.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
     operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
-    responses((status = 204, description = "The account is a member."), OrProblem))]
+    responses((status = 204, description = "The account is a member, or invited."), OrProblem))]
 pub(super) async fn pull(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -297,7 +301,7 @@ pub(super) async fn pull(
     ask(&caller, what, (room, Some(account)), by).await
 }
 
-/// Removes a member from a room. The account can rejoin.
+/// Removes a member from a room, or withdraws an invitation. The account can rejoin.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
     operation_id = "kickFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is no longer a member."), OrProblem))]

@@ -83,6 +83,7 @@ fn to_operation(operation: Operation) -> peer::Operation {
         Operation::Encrypt => peer::Operation::Encrypt,
         Operation::Rekey => peer::Operation::Rekey,
         Operation::Grants => peer::Operation::Grants,
+        Operation::Pin => peer::Operation::Pin,
         Operation::Room(operation) => match operation {
             RoomOperation::Message => peer::Operation::RoomMessage,
             RoomOperation::Revoke(_) => peer::Operation::RoomRevoke,
@@ -109,6 +110,12 @@ fn to_operation(operation: Operation) -> peer::Operation {
             RoomOperation::Rekey => peer::Operation::RoomRekey,
             RoomOperation::Grants => peer::Operation::RoomGrants,
             RoomOperation::MemberList => peer::Operation::RoomMemberList,
+            RoomOperation::Pin => peer::Operation::RoomPin,
+            RoomOperation::Invite => peer::Operation::RoomInvite,
+            RoomOperation::Accept => peer::Operation::RoomAccept,
+            RoomOperation::Decline => peer::Operation::RoomDecline,
+            RoomOperation::JoinByLink => peer::Operation::RoomJoinByLink,
+            RoomOperation::Unreact(_) => peer::Operation::RoomUnreact,
         },
     }
 }
@@ -156,6 +163,13 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::RoomRekey => room(RoomOperation::Rekey),
         peer::Operation::RoomGrants => room(RoomOperation::Grants),
         peer::Operation::RoomMemberList => room(RoomOperation::MemberList),
+        peer::Operation::Pin => Some(Operation::Pin),
+        peer::Operation::RoomPin => room(RoomOperation::Pin),
+        peer::Operation::RoomInvite => room(RoomOperation::Invite),
+        peer::Operation::RoomAccept => room(RoomOperation::Accept),
+        peer::Operation::RoomDecline => room(RoomOperation::Decline),
+        peer::Operation::RoomJoinByLink => room(RoomOperation::JoinByLink),
+        peer::Operation::RoomUnreact => room(RoomOperation::Unreact(Mid(target))),
     }
 }
 

@@ -161,6 +161,9 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::EventTooLarge) => peer::Refusal::EventTooLarge,
         Some(Refusal::Unchanged) => peer::Refusal::Unchanged,
         Some(Refusal::DiskFull) => peer::Refusal::DiskFull,
+        Some(Refusal::InvitationInvalid) => peer::Refusal::InvitationInvalid,
+        Some(Refusal::AnnouncementOnly) => peer::Refusal::AnnouncementOnly,
+        Some(Refusal::TooManyPins) => peer::Refusal::TooManyPins,
     }
 }
 
@@ -204,5 +207,8 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::EventTooLarge => Refusal::EventTooLarge,
         peer::Refusal::Unchanged => Refusal::Unchanged,
         peer::Refusal::DiskFull => Refusal::DiskFull,
+        peer::Refusal::InvitationInvalid => Refusal::InvitationInvalid,
+        peer::Refusal::AnnouncementOnly => Refusal::AnnouncementOnly,
+        peer::Refusal::TooManyPins => Refusal::TooManyPins,
     })
 }

@@ -100,6 +100,12 @@ fn every_operation_arrives() {
         Rekey,
         Grants,
         MemberList,
+        Pin,
+        Invite,
+        Accept,
+        Decline,
+        JoinByLink,
+        Unreact(Mid(6)),
     ];
     let others = [
         Operation::Message,
@@ -111,6 +117,7 @@ fn every_operation_arrives() {
         Operation::Encrypt,
         Operation::Rekey,
         Operation::Grants,
+        Operation::Pin,
     ];
     for operation in in_rooms.map(Operation::Room).into_iter().chain(others) {
         let submission = Submission {
@@ -179,6 +186,9 @@ fn answers() {
         Refusal::EventTooLarge,
         Refusal::Unchanged,
         Refusal::DiskFull,
+        Refusal::InvitationInvalid,
+        Refusal::AnnouncementOnly,
+        Refusal::TooManyPins,
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use crate::conversation::room::{self, Step};
 use crate::conversation::{
     Annotations, ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, KnownEntry, Operation,
-    Refusal, Relation, Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
+    PinChange, Refusal, Relation, Relations, Replication, RoomBody, RoomMember, RoomOperation, Side,
+    Submission, Verdict,
 };
 use crate::id::{AccountId, Mid, Seq};
 pub use signed::Proposal;
@@ -335,7 +336,29 @@ impl Judge<'_> {
             Operation::Delete(_) => on_target(EntryKind::Revoke),
             Operation::Encrypt | Operation::Grants => as_sender(EntryKind::Unannounced),
             Operation::Rekey => Ok(Allowed::of(EntryKind::Unannounced, relations)),
+            Operation::Pin => self.may_send(submission).and_then(|()| self.pin(submission)),
+            Operation::Room(operation @ RoomOperation::Pin) => self
+                .in_room(operation, submission)
+                .and_then(|_| self.pin(submission)),
             Operation::Room(operation) => self.in_room(operation, submission),
+        }
+    }
+
+    fn pin(&self, submission: &Submission) -> Result<Allowed, Refusal> {
+        let change = PinChange::from_body(&submission.body).ok_or(Refusal::Malformed)?;
+        let mut row = self.row(&AccountId::system());
+        row.pins.change(change, self.now_ns)?;
+        Ok(self.with_pins(row, EntryKind::Unannounced))
+    }
+
+    fn with_pins(&self, row: RoomMember, kind: EntryKind) -> Allowed {
+        let step = Step {
+            member: Some(row),
+            ..Step::of(kind)
+        };
+        Allowed {
+            step: Some(step),
+            ..Allowed::of(kind, self.state.relations)
         }
     }
 
@@ -385,7 +408,9 @@ impl Judge<'_> {
             audience: step.map(|step| step.audience.clone()).unwrap_or_default(),
             body: match (submission.operation, kind) {
                 // How a room was changed is in the room; of the entry the place is enough.
-                (Operation::Room(_) | Operation::AddFriend, EntryKind::Unannounced) => Bytes::new(),
+                (Operation::Room(_) | Operation::AddFriend | Operation::Pin, EntryKind::Unannounced) => {
+                    Bytes::new()
+                }
                 (operation, _) if operation.on_keys().is_some() => Bytes::new(),
                 _ => submission.body.clone(),
             },

@@ -117,6 +117,15 @@ pub enum Refusal {
     /// The database has no space left. Unlike the others, it says nothing about the operation, which may succeed later.
     #[error("the database's disk is full")]
     DiskFull,
+    /// The account has no open invitation, or the link's creator no longer leads the room.
+    #[error("the invitation is not valid")]
+    InvitationInvalid,
+    /// Only the leaders of an announcement room may send.
+    #[error("only the founder and the managers can send")]
+    AnnouncementOnly,
+    /// The conversation has [`MAX_PINS`](super::MAX_PINS) pinned messages.
+    #[error("the conversation has reached its limit of pinned messages")]
+    TooManyPins,
 }
 
 impl Refusal {
@@ -150,11 +159,13 @@ impl Refusal {
             | Self::NotEncryptable
             | Self::FounderOnly
             | Self::NotFederated
+            | Self::InvitationInvalid
+            | Self::AnnouncementOnly
             | Self::NotHost => 4105,
             Self::Cancelled => 4108,
             Self::NoSuchRoom | Self::NothingPending => 4109,
             Self::Blocked | Self::BannedFromPrivate => 4110,
-            Self::RoomFull | Self::TooManyAnnotations | Self::TooManyRequests => 4111,
+            Self::RoomFull | Self::TooManyAnnotations | Self::TooManyRequests | Self::TooManyPins => 4111,
             Self::AlreadyFriends => 4117,
             Self::DiskFull => 5103,
         }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::conversation::{MemberRegisters, Operation, Relation, Submission};
+use crate::conversation::{MemberRegisters, Operation, Pins, Relation, Submission, Write};
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
 pub(crate) use judge::{Found, Step, judge};
@@ -84,6 +84,19 @@ pub enum RoomOperation {
     Grants,
     /// The founder of an encrypted room stores its signed list; the body is a [`MemberList`](super::MemberList).
     MemberList,
+    /// A [`Self::Pull`] that needs the account's consent. This and the following operations need
+    /// [`Feature::Invitations`](crate::feature::Feature::Invitations).
+    Invite,
+    /// The sender accepts its invitation.
+    Accept,
+    /// The sender declines its invitation.
+    Decline,
+    /// The sender joins with a verified link. The peer is the link's creator.
+    JoinByLink,
+    /// A manager or the system pins or unpins a message; the body is a [`PinChange`](super::PinChange).
+    Pin,
+    /// Removes the sender's reaction to the message with this `mid`. The peer is the manager who asks for it, or the system.
+    Unreact(Mid),
 }
 
 /// What is told about a room. All of it is free for applications; `None` is "not said".
@@ -226,6 +239,18 @@ impl Standing {
         account: Relation::Added,
     };
 
+    /// The room has let it in, and it has not answered.
+    pub const INVITED: Self = Self {
+        room: Relation::Added,
+        account: Relation::None,
+    };
+
+    /// Whether it has an open invitation.
+    #[must_use]
+    pub fn is_invited(self) -> bool {
+        self == Self::INVITED
+    }
+
     /// Whether it takes part.
     #[must_use]
     pub fn is_member(self) -> bool {
@@ -287,6 +312,10 @@ pub struct RoomMember {
     pub muted_until_ms: i64,
     /// Whether an administrator has set the mute, so that the room's leaders cannot change it.
     pub is_mute_locked: bool,
+    /// The silent entry of its latest invitation, whose sender is the inviter; 0 for none.
+    pub invited_at: Seq,
+    /// The conversation's pinned messages. Only the row of [`AccountId::system`] has any.
+    pub pins: Pins,
 }
 
 impl RoomMember {
@@ -301,6 +330,8 @@ impl RoomMember {
             registers: None,
             muted_until_ms: 0,
             is_mute_locked: false,
+            invited_at: Seq(0),
+            pins: Pins::default(),
         }
     }
 }
@@ -359,6 +390,10 @@ impl RoomBody for RoomProfile {}
 /// The accounts whose rows a decision about a submission needs; none for one that does not concern a room.
 #[must_use]
 pub fn concerned(submission: &Submission) -> Vec<AccountId> {
+    let mut writes = submission.replicated.iter().flat_map(|one| one.writes());
+    if submission.operation.is_pin() || writes.any(|write| matches!(write, Write::Pins(_))) {
+        return vec![submission.sender.clone(), AccountId::system()];
+    }
     let Operation::Room(operation) = submission.operation else {
         // In a direct conversation, a row marks where the history of a reused ID begins.
         let has_target = submission.operation.target().is_some() && submission.replicated.is_none();

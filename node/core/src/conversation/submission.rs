@@ -44,6 +44,8 @@ pub enum Operation {
     Rekey,
     /// Stores a session key for its recipients; the body is a [`Grants`](super::Grants). Needs friendship.
     Grants,
+    /// Pins or unpins a message; the body is a [`PinChange`](super::PinChange). Needs friendship.
+    Pin,
 }
 
 impl Operation {
@@ -53,7 +55,9 @@ impl Operation {
         match self {
             Self::Edit(target)
             | Self::React(target)
-            | Self::Room(RoomOperation::Edit(target) | RoomOperation::React(target)) => Some(target),
+            | Self::Room(
+                RoomOperation::Edit(target) | RoomOperation::React(target) | RoomOperation::Unreact(target),
+            ) => Some(target),
             _ => self.erases(),
         }
     }
@@ -77,7 +81,8 @@ impl Operation {
             | Self::React(_)
             | Self::Encrypt
             | Self::Rekey
-            | Self::Grants => None,
+            | Self::Grants
+            | Self::Pin => None,
         }
     }
 }

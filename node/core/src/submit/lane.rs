@@ -258,7 +258,7 @@ fn echo(submission: &Submission, known: &KnownEntry) -> Entry {
             Operation::Edit(_) => EntryKind::Edit,
             Operation::React(_) => EntryKind::Reaction,
             Operation::Room(RoomOperation::Edit(_)) => EntryKind::RoomEdit,
-            Operation::Room(RoomOperation::React(_)) => EntryKind::RoomReaction,
+            Operation::Room(RoomOperation::React(_) | RoomOperation::Unreact(_)) => EntryKind::RoomReaction,
             Operation::Room(_) => EntryKind::RoomMessage,
             _ => EntryKind::Message,
         };

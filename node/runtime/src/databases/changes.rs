@@ -88,5 +88,11 @@ impl Databases {
         if let Some(change) = Change::of(submission, outcome) {
             self.queue_change(submission.conversation, change);
         }
+        if let Some(change) = Change::of_pins(submission) {
+            let absorb = |queued: &mut Change| queued.absorb(change, AFFECTED_MAX);
+            if self.pin_changes.push(submission.conversation, absorb) != Some(true) {
+                self.changes_dropped.fetch_add(1, Ordering::Relaxed);
+            }
+        }
     }
 }

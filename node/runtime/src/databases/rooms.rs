@@ -4,7 +4,7 @@ use super::Databases;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Room, RoomMember, Standing};
-use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
+use tim_core::id::{AccountId, ConversationId, Epoch, Mid, RoomId, Seq};
 use tim_core::placement;
 use tim_store::{Database, Listed, StandingQuery};
 use tokio::sync::SemaphorePermit;
@@ -106,6 +106,32 @@ impl Databases {
         Ok(rows
             .map(|row| row.map_or(Seq(0), |row| row.windows.floor()))
             .collect())
+    }
+
+    /// Returns the pins of a conversation, highest `mid` first. Their messages may have been erased.
+    #[crate::boxed]
+    pub async fn pins(&self, conversation: &ConversationId) -> Result<Vec<Mid>, Report> {
+        let rows = self
+            .member_rows(vec![(*conversation, AccountId::system())])
+            .await?;
+        Ok(rows
+            .iter()
+            .flatten()
+            .flat_map(|row| row.pins.messages())
+            .collect())
+    }
+
+    /// Returns what an account is to each of several rooms.
+    #[crate::boxed]
+    pub async fn standings_in(
+        &self,
+        rooms: &[Arc<Room>],
+        account: &AccountId,
+    ) -> Result<Vec<Standing>, Report> {
+        let asked = rooms
+            .iter()
+            .map(|room| (placement::room_conversation(&room.id), account.clone()));
+        self.standings_of(asked.collect()).await
     }
 
     /// Whether an account takes part in a room.

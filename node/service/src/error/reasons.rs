@@ -254,6 +254,22 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "the database's disk is full",
             "retry after an administrator has freed space",
         ),
+        Refusal::InvitationInvalid => Explanation {
+            cause: &protocol::INVITATION_INVALID,
+            name: "invitation_invalid",
+            what: "the invitation or link is no longer valid",
+            remedy: "ask the room's founder or a manager for a new one",
+        },
+        Refusal::AnnouncementOnly => rule(
+            "announcement_only",
+            "only the founder and the managers can send in an announcement room",
+            "ask one of them to send it, or to turn the setting off",
+        ),
+        Refusal::TooManyPins => rule(
+            "too_many_pins",
+            "the conversation has 10 pinned messages",
+            "unpin one first",
+        ),
         // Only the border gateway gets these, and it handles them itself.
         Refusal::MissingDependency | Refusal::AlreadyReplicated | Refusal::Deferred => rule(
             "replication",

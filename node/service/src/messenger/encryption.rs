@@ -124,7 +124,10 @@ impl Service {
                 }
                 response.founder = Some(room.founder.to_string());
                 response.member_list = databases.member_list(&conversation).await?.map(|list| list.list);
-                databases.room_accounts(id, &[Standing::MEMBER]).await?
+                // Clients drop from the signed list whoever is missing here, so an invitee could not read after accepting.
+                databases
+                    .room_accounts(id, &[Standing::MEMBER, Standing::INVITED])
+                    .await?
             }
         };
         response.epoch = Some(epoch.to_string());

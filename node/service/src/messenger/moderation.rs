@@ -1,4 +1,4 @@
-//! Moderation: muting members, closing and deleting rooms, and deleting messages.
+//! Moderation: muting members, closing and deleting rooms, and deleting messages and reactions.
 
 use super::Chat;
 use crate::command::Command;
@@ -9,12 +9,15 @@ use crate::service::Service;
 use crate::tim::stored_message;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use std::sync::Arc;
 use tim_core::conversation::{
-    Operation, Rank, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
+    Operation, Rank, Refusal, Room, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
 };
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
+use tim_wire::extension::message::REACTION;
 use tim_wire::structs::{message_kind, operation::REVOKE};
 use tim_wire::{Tid, TimMessage};
 
@@ -55,13 +58,75 @@ impl Service {
         room: &RoomId,
         change: RoomConfiguration,
     ) -> Result<(), Error> {
-        if change.closed.is_none() && change.history_hidden.is_none() {
-            let detail = "request.closed: missing; set closed, historyHidden or both";
+        if change == RoomConfiguration::default() {
+            let detail = "request.closed: missing; set closed, historyHidden or announcement";
             return Err(Error::Invalid(detail.to_owned()));
+        }
+        if change.announcement.is_some() {
+            self.require_invitations(principal, "an announcement room")?;
+        }
+        if change.link_epoch.is_some() {
+            self.require_invitations(principal, "an invitation link")?;
         }
         let target = (room, &principal.account);
         self.moderate(principal, target, RoomOperation::Configure, change.to_body())
             .await
+    }
+
+    /// Fails until the feature level allows an operation, and for an address. `operation` is a noun phrase.
+    pub(super) fn require_invitations(
+        &self,
+        principal: &Principal,
+        operation: &'static str,
+    ) -> Result<(), Error> {
+        self.require_feature(Feature::Invitations)?;
+        self.refuse_address(&principal.account, operation)
+    }
+
+    /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that
+    /// administrators share.
+    pub(super) async fn moderated_room(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        operation: RoomOperation,
+    ) -> Result<Arc<Room>, Error> {
+        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(Some(operation)))?;
+        if principal.account != AccountId::system() && found.rank(&principal.account) < Rank::Manager {
+            return Err(Refusal::NotAllowed.into());
+        }
+        Ok(found)
+    }
+
+    /// Removes a reaction, as if its author had done so. The principal outranks the author, or is [`Principal::system`].
+    #[crate::boxed]
+    pub async fn remove_reaction(
+        &self,
+        principal: &Principal,
+        (room, mid): (&RoomId, Mid),
+        author: &AccountId,
+    ) -> Result<(), Error> {
+        self.require_invitations(principal, "removing another member's reaction")?;
+        self.check_room(&principal.account, room)?;
+        self.check_room(author, room)?;
+        let operation = RoomOperation::Unreact(mid);
+        self.moderated_room(principal, room, operation).await?;
+        let removal = TimMessage {
+            ms_type: message_kind::ROOM,
+            od_type: REACTION,
+            room_tid: Some(Tid::of(room.as_str())),
+            data_string: Some(String::new()),
+            ..TimMessage::default()
+        };
+        let author = Principal::administered(author.clone(), None);
+        let sealed = Envelope::seal(removal, &author.address, None, Some(mid));
+        let draft = Draft::in_room(
+            &author,
+            (room.clone(), principal.account.clone()),
+            operation,
+            sealed,
+        );
+        Box::pin(self.commit(draft)).await.map(drop)
     }
 
     async fn moderate(
@@ -72,11 +137,7 @@ impl Service {
         body: Bytes,
     ) -> Result<(), Error> {
         self.require_messenger()?;
-        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(Some(operation)))?;
-        // The home decides. This check keeps other accounts out of the queue that administrators share.
-        if principal.account != AccountId::system() && found.rank(&principal.account) < Rank::Manager {
-            return Err(Refusal::NotAllowed.into());
-        }
+        self.moderated_room(principal, room, operation).await?;
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
         let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());
@@ -120,7 +181,7 @@ impl Service {
         self.accounts.users.refuse_room_changes()?;
         let close = RoomConfiguration {
             closed: Some(true),
-            history_hidden: None,
+            ..RoomConfiguration::default()
         };
         self.configure_room(&Principal::system(), room, close).await?;
         let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;

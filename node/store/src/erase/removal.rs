@@ -244,10 +244,15 @@ impl Transaction {
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }
         }
-        let of_addresses = [&LOGGED_RECORD, &ROOM_MEMBER, &ROOM]
-            .into_iter()
-            .filter(|_| is_signed);
-        for table in of_addresses.chain([&MEMBER, &MEMBER_STATE, &TRIMMED, &KEY_EPOCH, &CONVERSATION]) {
+        let of_addresses = [&LOGGED_RECORD, &ROOM].into_iter().filter(|_| is_signed);
+        for table in of_addresses.chain([
+            &ROOM_MEMBER,
+            &MEMBER,
+            &MEMBER_STATE,
+            &TRIMMED,
+            &KEY_EPOCH,
+            &CONVERSATION,
+        ]) {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
             self.run(summary("DELETE", table.name), &text, key()).await?;
         }

@@ -225,11 +225,8 @@ impl Transaction {
             replica: Box::new(stored.replica),
             is_room,
             is_encrypted,
-            next: if is_room {
-                Next::Members(None)
-            } else {
-                Next::Keys(Seq(0))
-            },
+            // In a direct conversation, a member row holds the pins.
+            next: Next::Members(None),
         };
         Ok(Some((parts, cursor)))
     }

@@ -71,10 +71,16 @@ impl Database {
             &replica.registers.fields,
             Some(replica.arrived),
         );
+        let settings = replica.registers.settings;
+        let newer = (settings.announcement, settings.link_epoch);
+        let sealed = match newer == Default::default() {
+            true => self.encrypt(place(&REPLICA, &[key]), &fields)?,
+            false => self.encrypt(place(&REPLICA, &[key]), &(fields, newer))?,
+        };
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
             Cell::bytes(key),
-            Cell::Bytes(self.encrypt(place(&REPLICA, &[key]), &fields)?),
+            Cell::Bytes(sealed),
             Cell::Number(version),
         ])
     }
@@ -96,6 +102,8 @@ impl Database {
         let arrived: Option<VersionVector> = fields.added().map_err(undecodable)?;
         let newest = replica.heads.last().map(|head| head.mid).unwrap_or_default();
         replica.arrived = arrived.unwrap_or(VersionVector::up_to(newest));
+        let settings = &mut replica.registers.settings;
+        (settings.announcement, settings.link_epoch) = fields.added().map_err(undecodable)?;
         Ok(StoredReplica {
             conversation,
             replica,

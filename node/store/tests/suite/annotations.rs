@@ -276,6 +276,7 @@ pub(crate) fn configuration(
     let body = RoomConfiguration {
         closed,
         history_hidden,
+        ..RoomConfiguration::default()
     }
     .to_body();
     room.submission(by, by, RoomOperation::Configure, body)

@@ -211,11 +211,11 @@ async fn refusals_come_as_clients_know_them(nodes: usize) {
 }
 
 async fn what_is_told_about_a_room_changes_and_it_is_handed_over(nodes: usize) {
-    let mut people = People::online(nodes, &["a", "b", "c"]).await;
+    let mut people = People::online(nodes, &["a", "b"]).await;
     let room = people.room("a", PRIVATE).await;
     people.done("a", business::PULL_ROOM, &room, Some("b")).await;
     people.at("b").notice(business::PULL_ROOM).await;
-    let bean = people.info("c", &room).await.unwrap();
+    let bean = people.info("b", &room).await.unwrap();
     assert_eq!(bean.founder, Some(people.id("a")));
     assert_eq!((bean.topic.as_deref(), bean.gtype), (Some("the topic"), Some(1)));
     assert!(bean.create_time.is_some_and(|time| time > 0));
@@ -237,7 +237,7 @@ async fn what_is_told_about_a_room_changes_and_it_is_handed_over(nodes: usize) {
         ..TimRoomBean::default()
     };
     assert!(people.modify("a", &room, hand_over).await.ok);
-    let bean = people.info("c", &room).await.unwrap();
+    let bean = people.info("a", &room).await.unwrap();
     assert_eq!(bean.founder, Some(people.id("b")));
     people.done("a", business::LEAVE_ROOM, &room, None).await;
     people.done("b", business::CANCEL_ROOM, &room, None).await;

@@ -238,7 +238,7 @@ async fn mute_and_close_stop_transient_and_private_messages() {
     for (closed, refusal) in [(true, Some(Refusal::RoomClosed)), (false, None)] {
         let change = RoomConfiguration {
             closed: Some(closed),
-            history_hidden: None,
+            ..RoomConfiguration::default()
         };
         service.configure_room(&alice, &room, change).await.unwrap();
         expect(refusal).await;

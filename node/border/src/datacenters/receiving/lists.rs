@@ -127,13 +127,13 @@ impl Lists {
         }
     }
 
-    /// Collects the accounts that join, apply to or block the room, add others to it, or are banned from it.
+    /// Collects the accounts that join, apply to or block the room, add others to it, or are invited or banned.
     fn in_room(&self, submission: &Submission, operation: RoomOperation, accounts: &mut Vec<AccountId>) {
-        use RoomOperation::{Block, Create, Join, Pull};
+        use RoomOperation::{Block, Create, Invite, Join, Pull};
         if matches!(operation, Create | Join | Block | Pull) {
             accounts.push(submission.peer.clone());
         }
-        if operation == Pull {
+        if matches!(operation, Pull | Invite) {
             accounts.push(submission.sender.clone());
         }
         for write in submission
@@ -143,7 +143,7 @@ impl Lists {
         {
             match write {
                 Write::Creation(room) => self.rooms.insert(submission.conversation, room.id.clone()),
-                Write::Part(account, Part::Applied | Part::Member)
+                Write::Part(account, Part::Applied | Part::Member | Part::Invited)
                 | Write::BlocksRoom(account, true)
                 | Write::Banned(account, true) => {
                     accounts.push(account.clone());

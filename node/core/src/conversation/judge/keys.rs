@@ -34,13 +34,13 @@ impl Judge<'_> {
         is_valid.then_some(()).ok_or(Refusal::InvalidKeys)
     }
 
-    /// Only members get boxes, so that deleting an account finds all of its rows.
+    /// Only members and invitees get boxes, so that deleting an account finds all of its rows.
     fn may_grant(&self, submission: &Submission, grants: &Grants) -> bool {
         let is_member = |account: &AccountId| match self.state.room {
             Some(_) => self
                 .members
                 .get(account)
-                .is_some_and(|row| row.standing.is_member()),
+                .is_some_and(|row| row.standing.is_member() || row.standing.is_invited()),
             None => *account == submission.sender || *account == submission.peer,
         };
         grants.is_valid()
@@ -60,22 +60,23 @@ impl Judge<'_> {
         }
         let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());
         if let Some(row) = row.filter(|_| self.state.key_epoch != 0 && self.epoch_covers_members()) {
-            let before = self.members.get(&row.account);
+            let before = self.members.get(&row.account).map(|before| before.standing);
             // A deletion adds the bare account ID, which must not restore the term of a former member.
-            let (epoch, term) = (
-                self.state.key_epoch,
-                [b"member:".as_slice(), row.account.as_bytes()].concat(),
-            );
-            let was_member = before.is_some_and(|before| before.standing.is_member());
-            self.state.key_epoch = match (was_member, row.standing.is_member()) {
-                (false, true) => next_key_epoch(epoch, &term),
-                (true, false) => previous_key_epoch(epoch, &term),
-                _ => epoch,
-            };
+            for (standing, label) in [(Standing::MEMBER, "member:"), (Standing::INVITED, "invitee:")] {
+                let (epoch, term) = (
+                    self.state.key_epoch,
+                    [label.as_bytes(), row.account.as_bytes()].concat(),
+                );
+                self.state.key_epoch = match (before == Some(standing), row.standing == standing) {
+                    (false, true) => next_key_epoch(epoch, &term),
+                    (true, false) => previous_key_epoch(epoch, &term),
+                    _ => epoch,
+                };
+            }
         }
     }
 
-    /// Returns whether the epoch has a term for each present member. It then follows the merged members in any order of arrival,
+    /// Returns whether the epoch has a term for each present member and invitee. It then follows the merged members in any order of arrival,
     /// so the events that an outsider can cause need not count. Federated rooms have no such events.
     fn epoch_covers_members(&self) -> bool {
         let is_enabled = |own: Replication<'_>| own.level.enables(Feature::Convergence);
@@ -107,7 +108,9 @@ impl Judge<'_> {
                 row.is_some_and(|row| {
                     let before = self.members.get(&row.account).map(|before| before.standing);
                     // An outsider's join request or block must not make the members' messages stale.
-                    let access = |standing: Standing| (standing.is_member(), standing.is_banned());
+                    let access = |standing: Standing| {
+                        (standing.is_member(), standing.is_invited(), standing.is_banned())
+                    };
                     access(before.unwrap_or_default()) != access(row.standing)
                 })
             }

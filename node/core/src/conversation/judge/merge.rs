@@ -31,7 +31,7 @@ impl Judge<'_> {
         let mut replica = self.take_replica();
         self.replace_missing_founder(&replica.registers, submission, &mut allowed);
         let writes = self.writes_of(&replica.registers, submission, &allowed);
-        if !writes.is_empty() {
+        if !writes.is_empty() && !submission.operation.is_pin() {
             note_parties(&mut replica, submission);
             let member = allowed.step.as_mut().and_then(|step| step.member.as_mut());
             let mut shared = Shared {
@@ -94,6 +94,9 @@ impl Judge<'_> {
         match (submission.operation, &allowed.step) {
             (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
                 registers.writes_for_relations(submission, allowed.relations, allowed.refusal.is_some())
+            }
+            (operation, Some(step)) if operation.is_pin() => {
+                Vec::from_iter(step.member.as_ref().map(|row| Write::Pins(row.pins.clone())))
             }
             (Operation::Room(operation), Some(step))
                 if step.room.is_some() || step.member.is_some() || operation == RoomOperation::Restate =>
@@ -239,7 +242,10 @@ impl Judge<'_> {
         let allowed = self.apply_writes(&mut replica, submission, writes, (EntryKind::Unannounced, &[]));
         replica.adopt_floor(baseline, |head| self.has(head));
         let member = allowed.step.as_ref().and_then(|step| step.member.as_ref());
-        let is_same = member.is_none_or(|row| row.registers == self.row(&row.account).registers);
+        let is_same = member.is_none_or(|row| {
+            let stored = self.row(&row.account);
+            row.registers == stored.registers && row.pins == stored.pins
+        });
         let room = allowed.step.as_ref().and_then(|step| step.room.as_ref());
         let is_same = is_same && room.is_none_or(|room| Some(room) == self.state.room.as_deref());
         let brings_keys = match submission.operation.on_keys() {
@@ -272,6 +278,11 @@ impl Judge<'_> {
         writes: &[(EventRef, &Write)],
         (kind, audience): (EntryKind, &[AccountId]),
     ) -> Allowed {
+        if let [(_, Write::Pins(pins))] = writes {
+            let mut row = self.row(&AccountId::system());
+            row.pins.merge(pins);
+            return self.with_pins(row, kind);
+        }
         let applicant = (kind == EntryKind::RoomApplied).then_some(&submission.sender);
         let account = writes.iter().find_map(|(_, write)| write.member()).or(applicant);
         let before = account.map(|account| self.row(account));
@@ -365,6 +376,10 @@ impl Judge<'_> {
                 at_ns: self.now_ns,
             };
             row.applied = (after == Standing::APPLIED).then_some(applied);
+            let invitation = |row: &RoomMember| row.registers?.invitation();
+            if invitation(row) > invitation(&self.row(&row.account)) {
+                row.invited_at = seq;
+            }
         }
         Step { room, member, ..step }
     }
@@ -389,7 +404,7 @@ impl Judge<'_> {
         replica.map_or_else(|| Replica::begin(&self.state), Arc::unwrap_or_clone)
     }
 
-    fn row(&self, account: &AccountId) -> RoomMember {
+    pub(super) fn row(&self, account: &AccountId) -> RoomMember {
         let row = self.members.get(account).cloned();
         row.unwrap_or_else(|| RoomMember::stranger(account.clone()))
     }

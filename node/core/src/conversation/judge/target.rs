@@ -66,6 +66,13 @@ impl Judge<'_> {
                 )?;
                 require(is_own || outranks, Refusal::NotTheirs)?;
             }
+            Operation::Room(RoomOperation::Unreact(_)) => {
+                let known = self.annotations_of(seq);
+                require(
+                    known.is_some_and(|known| known.reactions.contains_key(sender)),
+                    Refusal::Unchanged,
+                )?;
+            }
             Operation::Burn(_) => require(*author == submission.peer, Refusal::NotTheirs)?,
             _ => require(is_own, Refusal::NotTheirs)?,
         }

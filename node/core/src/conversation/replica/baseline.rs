@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::event::MAX_WRITES;
 use super::{EventRef, Floor, Replica, Replicated, Write};
-use crate::conversation::{Operation, Room, RoomMember, RoomOperation, Submission};
-use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey};
+use crate::conversation::{Operation, Pins, Room, RoomMember, RoomOperation, Submission};
+use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid};
 
 /// One part of a baseline.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,8 +28,22 @@ impl Baseline {
     /// Returns all registers of a member's row, unless no event has changed it.
     #[must_use]
     pub fn of_member(member: &RoomMember) -> Option<Self> {
-        Some(Self {
-            writes: member.registers?.stamped(&member.account).into(),
+        Self::of_pins(member).or_else(|| {
+            Some(Self {
+                writes: member.registers?.stamped(&member.account).into(),
+                ..Self::default()
+            })
+        })
+    }
+
+    /// Pins have stamps of their own. That of the write is the same everywhere, and not the default, which digests leave out.
+    fn of_pins(member: &RoomMember) -> Option<Self> {
+        let stamp = EventRef {
+            mid: Mid(1),
+            ..EventRef::default()
+        };
+        (member.pins != Pins::default()).then(|| Self {
+            writes: vec![(stamp, Write::Pins(member.pins.clone()))],
             ..Self::default()
         })
     }
@@ -87,8 +101,8 @@ impl Submission {
 }
 
 impl Replica {
-    /// Returns the first parts of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
-    /// a room after them, and [`Self::floor_baseline`] last.
+    /// Returns the first parts of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each member
+    /// row after them, and [`Self::floor_baseline`] last.
     #[must_use]
     pub fn baseline(&self, room: Option<&Room>) -> Vec<Baseline> {
         match room {
@@ -118,8 +132,10 @@ impl Replica {
     /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.
     #[must_use]
     pub fn member_baseline(&self, member: &RoomMember) -> Option<Baseline> {
-        let baseline = self.deleted_writes(member.registers?.stamped(&member.account));
-        (!baseline.writes.is_empty()).then_some(baseline)
+        Baseline::of_pins(member).or_else(|| {
+            let baseline = self.deleted_writes(member.registers?.stamped(&member.account));
+            (!baseline.writes.is_empty()).then_some(baseline)
+        })
     }
 
     /// Returns the last part of a baseline.

@@ -8,7 +8,7 @@ use super::EventRef;
 use super::profile::{self, ProfileStamps};
 use super::ranks::Ranks;
 use crate::conversation::{
-    ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile,
+    ConversationState, MAX_MANAGERS, Pins, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile,
     RoomSettings, Side, Standing,
 };
 use crate::id::{AccountId, RoomId, Seq};
@@ -75,6 +75,8 @@ pub enum Part {
     Applied,
     /// It is a member.
     Member,
+    /// It is invited.
+    Invited,
 }
 
 /// The attributes of a room that never change.
@@ -152,9 +154,24 @@ pub enum Write {
     Managers(Vec<AccountId>),
     /// Whether one account is a manager.
     Manager(AccountId, bool),
+    /// See [`RoomSettings::announcement`].
+    Announcement(bool),
+    /// See [`RoomSettings::link_epoch`].
+    LinkEpoch(u64),
+    /// All pins, which are merged by their own stamps. It is the only write of its event or baseline part.
+    Pins(Pins),
 }
 
 impl Write {
+    /// Returns whether it needs [`Feature::Invitations`](crate::feature::Feature::Invitations).
+    #[must_use]
+    pub fn needs_invitations(&self) -> bool {
+        matches!(
+            self,
+            Self::Part(_, Part::Invited) | Self::Announcement(_) | Self::LinkEpoch(_) | Self::Pins(_)
+        )
+    }
+
     /// Returns the room member whose register this is.
     #[must_use]
     pub fn member(&self) -> Option<&AccountId> {
@@ -183,6 +200,7 @@ impl Write {
             Self::Added(..) | Self::Blocked(..) => !is_room,
             Self::Leaders(leaders) => is_room && leaders.managers.len() <= MAX_MANAGERS,
             Self::Managers(managers) => is_room && managers.len() <= MAX_MANAGERS,
+            Self::Pins(_) => true,
             _ => is_room,
         }
     }
@@ -209,6 +227,7 @@ impl MemberRegisters {
         let part = match standing {
             Standing::MEMBER => Part::Member,
             Standing::APPLIED => Part::Applied,
+            Standing::INVITED => Part::Invited,
             _ => Part::None,
         };
         Self {
@@ -219,12 +238,19 @@ impl MemberRegisters {
         }
     }
 
+    /// Returns the event of the invitation, unless a later one has ended it.
+    pub(in crate::conversation) fn invitation(self) -> Option<EventRef> {
+        let Register { value, stamp } = self.part;
+        (value == Part::Invited && stamp != EventRef::default()).then_some(stamp)
+    }
+
     /// A ban or a block overrides participation.
     fn standing(self) -> Standing {
         let side = |blocks| if blocks { Relation::Blocked } else { Relation::None };
         match (self.part.value, self.banned.value, self.blocked.value) {
             (Part::Member, false, false) => Standing::MEMBER,
             (Part::Applied, false, false) => Standing::APPLIED,
+            (Part::Invited, false, false) => Standing::INVITED,
             (_, banned, blocked) => Standing {
                 room: side(banned),
                 account: side(blocked),
@@ -275,6 +301,12 @@ pub struct FieldRegisters {
 pub struct SettingRegisters {
     closed: Register<()>,
     history_hidden: Register<()>,
+    /// Older rows lack it, so the store appends it to the encoded replica.
+    #[serde(skip)]
+    pub announcement: Register<()>,
+    /// The store appends it too.
+    #[serde(skip)]
+    pub link_epoch: Register<()>,
 }
 
 /// The room and the one member row that a set of writes applies to.
@@ -357,6 +389,19 @@ impl Registers {
                 Write::HistoryHidden(settings.history_hidden),
             ),
         ];
+        // Version 0.2.0 cannot decode these, and no event has written them while it runs.
+        let newer = [
+            (
+                stamps.announcement.stamp,
+                Write::Announcement(settings.announcement),
+            ),
+            (stamps.link_epoch.stamp, Write::LinkEpoch(settings.link_epoch)),
+        ];
+        writes.extend(
+            newer
+                .into_iter()
+                .filter(|(stamp, _)| *stamp != EventRef::default()),
+        );
         writes.extend(profile::stamped(
             &room.profile,
             self.profile_stamps(room),
@@ -478,6 +523,15 @@ impl Registers {
                     &mut room.settings.locks.history_hidden,
                 );
                 self.settings.history_hidden.set_setting(setting, stamp, *value);
+            }
+            (Write::Announcement(value), Some(Room { settings, .. })) => {
+                let setting = (&mut settings.announcement, &mut settings.locks.announcement);
+                self.settings.announcement.set_setting(setting, stamp, *value);
+            }
+            (Write::LinkEpoch(value), Some(Room { settings, .. })) => {
+                self.settings
+                    .link_epoch
+                    .set_in(&mut settings.link_epoch, stamp, *value);
             }
             _ => {}
         }

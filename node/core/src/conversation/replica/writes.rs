@@ -39,14 +39,14 @@ impl RoomRequest<'_> {
 
     /// Returns whether the request sets a register of its member.
     fn sets(&self, write: &Write) -> bool {
-        use RoomOperation::{Admit, Ban, Block, Join, Mute, Pull};
+        use RoomOperation::{Admit, Ban, Block, Invite, Join, JoinByLink, Mute, Pull};
         let is_any = |operations: &[RoomOperation]| operations.iter().any(|one| self.is(*one));
         match write {
-            Write::Part(..) => is_any(&[Join, Ban, Block]),
+            Write::Part(..) => is_any(&[Join, JoinByLink, Invite, Ban, Block]),
             Write::Banned(..) => {
-                is_any(&[Ban, Admit]) || (self.is(Pull) && self.sender_rank() >= Rank::Manager)
+                is_any(&[Ban, Admit]) || (is_any(&[Pull, Invite]) && self.sender_rank() >= Rank::Manager)
             }
-            Write::BlocksRoom(..) => is_any(&[Join, Block, Admit]),
+            Write::BlocksRoom(..) => is_any(&[Join, JoinByLink, Block, Admit]),
             Write::Muted(..) => self.is(Mute),
             _ => false,
         }
@@ -117,6 +117,8 @@ impl Registers {
                 .history_hidden
                 .map(|_| Write::HistoryHidden(after.settings.history_hidden)),
         );
+        writes.extend(given.announcement.map(Write::Announcement));
+        writes.extend(given.link_epoch.map(Write::LinkEpoch));
         match before.filter(|_| request.has_rank_writes && !request.is(RoomOperation::Create)) {
             Some(before) => writes.extend(self.rank_writes(request, before, change.managers.is_some())),
             None => writes.extend(self.leaders_write(request)),

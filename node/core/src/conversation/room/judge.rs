@@ -82,6 +82,8 @@ pub(crate) fn judge(
         RoomOperation::Rekey => Ok(Step::of(EntryKind::Unannounced)),
         RoomOperation::Grants => of.speak(EntryKind::Unannounced),
         RoomOperation::MemberList => of.by_founder().map(|()| Step::of(EntryKind::Unannounced)),
+        RoomOperation::Pin => of.by_moderator().map(|()| Step::of(EntryKind::Unannounced)),
+        RoomOperation::Unreact(_) => of.by_target().unreact(),
         RoomOperation::Admit => of.admit_as_said(),
         RoomOperation::Dismiss => of.dismiss(),
         RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
@@ -89,6 +91,10 @@ pub(crate) fn judge(
         _ if room.is_mirror() => Err(Refusal::NotAllowed),
         RoomOperation::Create => Err(Refusal::NoSuchRoom),
         RoomOperation::Join => of.join(submission.content_hash),
+        RoomOperation::Invite => of.invite(),
+        RoomOperation::Accept => of.invitee().and_then(|_| of.accept()),
+        RoomOperation::Decline => of.invitee().map(|row| of.uninvite(row)),
+        RoomOperation::JoinByLink => of.join_by_link(),
         RoomOperation::Refuse => of.refuse(),
         RoomOperation::Pull => of.pull(),
         RoomOperation::Kick => of.kick(),
@@ -214,6 +220,32 @@ impl Operation<'_> {
         }
     }
 
+    /// A manager or an administrator.
+    fn by_moderator(&self) -> Result<(), Refusal> {
+        self.not_cancelled()?;
+        if *self.sender != AccountId::system() {
+            self.by_manager()?;
+        }
+        Ok(())
+    }
+
+    /// The same operation, for checking the permissions of its target.
+    fn by_target(&self) -> Self {
+        Self {
+            sender: self.target,
+            target: self.sender,
+            ..*self
+        }
+    }
+
+    fn unreact(&self) -> Result<Step, Refusal> {
+        self.by_moderator()?;
+        if *self.sender != AccountId::system() && self.sender != self.target {
+            self.above_target()?;
+        }
+        Ok(Step::of(EntryKind::RoomReaction))
+    }
+
     fn by_founder(&self) -> Result<(), Refusal> {
         match self.by_manager() {
             Ok(Rank::Founder) => Ok(()),
@@ -324,9 +356,10 @@ impl Operation<'_> {
         Ok(self.part(row, Standing::default(), EntryKind::RoomKicked, true))
     }
 
-    fn join(&self, words: ContentHash) -> Result<Step, Refusal> {
+    /// Returns the sender's row, if nothing keeps the sender out.
+    fn newcomer(&self) -> Result<RoomMember, Refusal> {
         self.not_cancelled()?;
-        let mut row = self.row(self.sender);
+        let row = self.row(self.sender);
         if row.standing.is_member() {
             return Err(Refusal::AlreadyMember);
         }
@@ -338,7 +371,33 @@ impl Operation<'_> {
             });
         }
         self.not_closed()?;
-        if !self.room.private {
+        Ok(row)
+    }
+
+    fn invitee(&self) -> Result<RoomMember, Refusal> {
+        let row = Some(self.row(self.sender)).filter(|row| row.standing.is_invited());
+        row.ok_or(Refusal::InvitationInvalid)
+    }
+
+    fn accept(&self) -> Result<Step, Refusal> {
+        self.admit(self.newcomer()?, EntryKind::RoomPassed)
+    }
+
+    fn uninvite(&self, row: RoomMember) -> Step {
+        self.part(row, Standing::default(), EntryKind::Unannounced, false)
+    }
+
+    /// In an encrypted room, the founder must sign each new member.
+    fn join_by_link(&self) -> Result<Step, Refusal> {
+        if self.found.is_encrypted || self.by_target().by_manager().is_err() {
+            return Err(Refusal::InvitationInvalid);
+        }
+        self.accept()
+    }
+
+    fn join(&self, words: ContentHash) -> Result<Step, Refusal> {
+        let mut row = self.newcomer()?;
+        if !self.room.private || row.standing.is_invited() {
             return self.admit(row, EntryKind::RoomPassed);
         }
         let at_ns = self.found.now_ns;
@@ -402,9 +461,26 @@ impl Operation<'_> {
         self.admit(row, kind)
     }
 
+    /// It is allowed exactly where a pull is. A join request counts as consent.
+    fn invite(&self) -> Result<Step, Refusal> {
+        let (pulled, mut row) = (self.pull()?, self.row(self.target));
+        match row.standing {
+            Standing::APPLIED => return Ok(pulled),
+            Standing::INVITED => return Err(Refusal::Unchanged),
+            _ => (row.standing, row.invited_at) = (Standing::INVITED, self.found.seq),
+        }
+        Ok(Step {
+            member: Some(row),
+            ..Step::of(EntryKind::Unannounced)
+        })
+    }
+
     fn kick(&self) -> Result<Step, Refusal> {
         self.above_target()?;
         let row = self.row(self.target);
+        if row.standing.is_invited() {
+            return Ok(self.uninvite(row));
+        }
         if !row.standing.is_member() {
             return Err(Refusal::NothingPending);
         }
@@ -434,7 +510,7 @@ impl Operation<'_> {
     fn leave(&self) -> Result<Step, Refusal> {
         self.not_founder()?;
         let row = self.row(self.sender);
-        if row.standing.account != Relation::Added {
+        if row.standing.account != Relation::Added && !row.standing.is_invited() {
             return Err(Refusal::NothingPending);
         }
         let standing = Standing {
@@ -536,10 +612,7 @@ impl Operation<'_> {
 
     fn configure(&self, submission: &Submission) -> Result<Step, Refusal> {
         let change = RoomConfiguration::from_body(&submission.body).ok_or(Refusal::Malformed)?;
-        self.not_cancelled()?;
-        if *self.sender != AccountId::system() {
-            self.by_manager()?;
-        }
+        self.by_moderator()?;
         Ok(Step {
             room: Some(Room {
                 settings: self

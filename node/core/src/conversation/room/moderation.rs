@@ -1,8 +1,9 @@
-//! Moderation of a room: mutes, closing it, and hiding earlier history from new members.
+//! Moderation of a room: mutes, closing it, hiding earlier history, announcements and revoking links.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Room, RoomBody, RoomMember};
+use super::{Rank, Room, RoomBody, RoomMember};
 use crate::conversation::Refusal;
 use crate::id::Seq;
 
@@ -16,6 +17,12 @@ pub struct RoomSettings {
     /// Older rows lack them, so the store appends them.
     #[serde(skip)]
     pub locks: SettingLocks,
+    /// Only the founder and the managers may send. The store appends it too.
+    #[serde(skip)]
+    pub announcement: bool,
+    /// Only the links that were created under this value are valid. The store appends it too.
+    #[serde(skip)]
+    pub link_epoch: u64,
 }
 
 /// The settings that an administrator has turned on, and that the room's leaders therefore cannot change.
@@ -25,6 +32,9 @@ pub struct SettingLocks {
     pub closed: bool,
     /// See [`RoomSettings::history_hidden`].
     pub history_hidden: bool,
+    /// See [`RoomSettings::announcement`].
+    #[serde(skip)]
+    pub announcement: bool,
 }
 
 /// The body of [`RoomOperation::Configure`](super::RoomOperation::Configure). `None` keeps a setting.
@@ -34,6 +44,10 @@ pub struct RoomConfiguration {
     pub closed: Option<bool>,
     /// See [`RoomSettings::history_hidden`].
     pub history_hidden: Option<bool>,
+    /// See [`RoomSettings::announcement`].
+    pub announcement: Option<bool>,
+    /// See [`RoomSettings::link_epoch`].
+    pub link_epoch: Option<u64>,
 }
 
 /// The body of [`RoomOperation::Mute`](super::RoomOperation::Mute).
@@ -43,7 +57,23 @@ pub struct RoomMute {
     pub until_ms: i64,
 }
 
-impl RoomBody for RoomConfiguration {}
+impl RoomBody for RoomConfiguration {
+    /// Version 0.2.0 writes only the first two fields, and ignores the others.
+    fn from_body(body: &Bytes) -> Option<Self> {
+        let ((closed, history_hidden), rest) = postcard::take_from_bytes(body).ok()?;
+        let (announcement, link_epoch) = match rest {
+            [] => (None, None),
+            _ => postcard::from_bytes(rest).ok()?,
+        };
+        Some(Self {
+            closed,
+            history_hidden,
+            announcement,
+            link_epoch,
+        })
+    }
+}
+
 impl RoomBody for RoomMute {}
 
 impl RoomSettings {
@@ -59,6 +89,11 @@ impl RoomSettings {
                 &mut self.history_hidden,
                 &mut self.locks.history_hidden,
             ),
+            (
+                change.announcement,
+                &mut self.announcement,
+                &mut self.locks.announcement,
+            ),
         ] {
             match given {
                 Some(_) if *is_locked && !by_administrator => return Err(Refusal::NotAllowed),
@@ -66,6 +101,7 @@ impl RoomSettings {
                 None => {}
             }
         }
+        self.link_epoch = change.link_epoch.unwrap_or(self.link_epoch);
         Ok(self)
     }
 }
@@ -74,7 +110,7 @@ impl Room {
     /// Checks that an account may send, edit, react, type or relay in the room at `now_ms` (Unix milliseconds).
     ///
     /// # Errors
-    /// [`Refusal::NotAMember`], [`Refusal::RoomClosed`] or [`Refusal::Muted`], in that order.
+    /// [`Refusal::NotAMember`], [`Refusal::RoomClosed`], [`Refusal::Muted`] or [`Refusal::AnnouncementOnly`], in that order.
     pub fn may_speak(&self, member: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
         if !member.standing.is_member() {
             Err(Refusal::NotAMember)
@@ -82,6 +118,8 @@ impl Room {
             Err(Refusal::RoomClosed)
         } else if member.muted_until_ms > now_ms.max(0) {
             Err(Refusal::Muted)
+        } else if self.settings.announcement && self.rank(&member.account) == Rank::Plain {
+            Err(Refusal::AnnouncementOnly)
         } else {
             Ok(())
         }

@@ -1,4 +1,5 @@
 mod encryption;
+mod invitations;
 mod mirror;
 mod moderation;
 

@@ -8,6 +8,7 @@ use crate::session::frames;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_core::id::AccountId;
 use tim_node_service::{Error, Service};
 use tim_wire::{Command, Encoding, ErrorCode, TimNodes, WireStruct};
 
@@ -38,9 +39,10 @@ pub(super) trait Subject: 'static {
     /// What is no id names nothing.
     fn id(text: String) -> Option<Self::Id>;
 
-    /// Those that are there.
+    /// Those that are there, as far as `viewer` may see them.
     fn read(
         service: Arc<Service>,
+        viewer: AccountId,
         ids: Vec<Self::Id>,
     ) -> BoxFuture<'static, Result<Vec<Found<Self::Bean>>, Error>>;
 
@@ -64,9 +66,11 @@ pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> R
 
 /// Takes a query without a type. It is about `First` if one of its leading IDs names such an object, and about `Second` otherwise.
 pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Connection, nodes: TimNodes) {
+    let Some(viewer) = viewer(connection) else { return };
     let leading = nodes.nodelist.iter().flatten().take(READ_AT_ONCE).cloned();
     let found = First::read(
         Arc::clone(&connection.edge.service),
+        viewer,
         leading.filter_map(First::id).collect(),
     );
     connection.wait(found, |connection, found| {
@@ -82,6 +86,10 @@ pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Conne
     });
 }
 
+fn viewer(connection: &Connection) -> Option<AccountId> {
+    connection.live.as_ref().map(|live| live.principal().account)
+}
+
 /// Leaves out fields until what is told of one fits into a frame of the client.
 fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
     let mut expendable = S::EXPENDABLE.iter();
@@ -95,12 +103,13 @@ fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
 
 /// Reads some of the ids and answers with those, then with the rest.
 fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_answered: bool) {
+    let Some(viewer) = viewer(connection) else { return };
     let encoding = connection.encoding(Encoding::Thrift);
     let service = Arc::clone(&connection.edge.service);
     // From the end, so that the rest stays where it is.
     let some = ids.split_off(ids.len().saturating_sub(READ_AT_ONCE));
     connection.begin_when_read(Box::pin(async move {
-        let found = S::read(service, some).await;
+        let found = S::read(service, viewer, some).await;
         let continuation: Continuation = Box::new(move |connection| match found {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
             Ok(mut found) => {

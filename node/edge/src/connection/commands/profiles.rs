@@ -67,6 +67,7 @@ impl Subject for Profiles {
 
     fn read(
         service: Arc<Service>,
+        _viewer: AccountId,
         ids: Vec<AccountId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
         Box::pin(async move {

@@ -1,4 +1,4 @@
-//! Command 42, what is told about rooms: anybody may ask, founder and managers change it.
+//! Command 42, the details of rooms. Those of a private room are for its members and invitees. Founder and managers change them.
 
 use super::information::{Found, Subject};
 use super::message;
@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::Room;
-use tim_core::id::RoomId;
+use tim_core::id::{AccountId, RoomId};
 use tim_node_service::{Error, Service, tim};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, Encoding, TimNodes, TimRoomBean, WireStruct};
@@ -35,14 +35,15 @@ impl Subject for Rooms {
 
     fn read(
         service: Arc<Service>,
+        viewer: AccountId,
         ids: Vec<RoomId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimRoomBean>>, Error>> {
         Box::pin(async move {
-            let found = service.rooms(ids).await?;
-            let told = found.iter().map(|room| {
-                let bean = bean(room);
+            let found = service.rooms(&viewer, ids).await?;
+            let told = found.into_iter().map(|(id, room)| {
+                let bean = room.as_deref().map_or_else(private, bean);
                 Found {
-                    id: room.id.as_str().to_owned(),
+                    id: id.as_str().to_owned(),
                     bytes: bean.encode_payload(Encoding::Thrift).len(),
                     bean,
                 }
@@ -57,6 +58,14 @@ impl Subject for Rooms {
             roommap: Some(found),
             ..TimNodes::default()
         }
+    }
+}
+
+/// An outsider learns that it can ask to join, and nothing else.
+fn private() -> TimRoomBean {
+    TimRoomBean {
+        gtype: Some(tim::PRIVATE_ROOM),
+        ..TimRoomBean::default()
     }
 }
 

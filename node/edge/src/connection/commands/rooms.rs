@@ -73,7 +73,11 @@ fn command(ids: &IdScheme, operation: RoomOperation, request: TimReq) -> Result<
     })
 }
 
+/// The service turns a pull into an invitation.
 fn rtype_of(operation: RoomOperation) -> Option<i32> {
+    if operation == RoomOperation::Invite {
+        return Some(business::PULL_ROOM);
+    }
     OPERATIONS
         .into_iter()
         .find(|(other, _)| *other == operation)
@@ -98,6 +102,11 @@ pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operatio
         | RoomOperation::Join
         | RoomOperation::Admit
         | RoomOperation::Dismiss
+        | RoomOperation::Accept
+        | RoomOperation::Decline
+        | RoomOperation::JoinByLink
+        | RoomOperation::Pin
+        | RoomOperation::Unreact(_)
         | RoomOperation::Restate => {
             return;
         }
@@ -114,6 +123,7 @@ pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operatio
         RoomOperation::Create
         | RoomOperation::Refuse
         | RoomOperation::Pull
+        | RoomOperation::Invite
         | RoomOperation::Kick
         | RoomOperation::Block
         | RoomOperation::Ban

@@ -77,6 +77,7 @@ impl Conversation {
             | Operation::Delete(_)
             | Operation::Encrypt
             | Operation::Rekey
+            | Operation::Pin
             | Operation::Grants => {}
         }
         None

@@ -289,6 +289,7 @@ impl World {
             let change = RoomConfiguration {
                 closed: Some(restricts),
                 history_hidden: Some(self.random.random()),
+                ..RoomConfiguration::default()
             };
             (sender.clone(), RoomOperation::Configure, change.to_body())
         };

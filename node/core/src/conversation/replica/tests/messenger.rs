@@ -29,6 +29,7 @@ pub(super) fn configure(number: u8, closed: Option<bool>, history_hidden: Option
     let change = RoomConfiguration {
         closed,
         history_hidden,
+        ..RoomConfiguration::default()
     };
     Submission {
         body: change.to_body(),

@@ -14,6 +14,7 @@ impl World {
         let change = RoomConfiguration {
             closed,
             history_hidden,
+            ..RoomConfiguration::default()
         };
         self.run(by, by, RoomOperation::Configure, change.to_body()).err()
     }

@@ -1,0 +1,177 @@
+//! Invitations to rooms, and invitation links.
+
+use super::OrProblem;
+use super::blocks::Page;
+use super::body::{Body, Params, Path};
+use super::rooms::{Accounts, accounts};
+use crate::access::{AdminState, Caller, Concerned, Operate, Read};
+use crate::operations::rooms;
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use axum::routing::{get, post, put};
+use axum::{Json, Router};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_node_service::Principal;
+use utoipa::ToSchema;
+
+/// A new invitation link.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewLink {
+    /// How long the link is valid, in seconds. At most 30 days.
+    seconds: i64,
+    /// Account to act as: the founder (default) or a manager. The link is valid only while that account leads the room.
+    by: Option<String>,
+}
+
+/// An invitation link.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Link {
+    /// Admits any account that presents it.
+    token: String,
+    /// Expiry, in Unix milliseconds.
+    expires_unix_millis: i64,
+}
+
+/// The link to join with.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct LinkToken {
+    /// The link's token.
+    token: String,
+}
+
+/// The room that a link leads to.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct JoinedRoom {
+    /// Room ID.
+    room: String,
+}
+
+pub(super) fn routes() -> Router<AdminState> {
+    Router::new()
+        .route("/rooms/{room}/invitations", get(list))
+        .route(
+            "/accounts/{account}/invitations/{room}",
+            put(accept).delete(decline),
+        )
+        .route("/rooms/{room}/links", post(create_link).delete(revoke_links))
+        .route("/accounts/{account}/links", post(join_by_link))
+}
+
+/// Lists the accounts that have an open invitation to a room.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/invitations", tag = "rooms", security(("token" = ["read"])),
+    operation_id = "listRoomInvitations", params(("room" = String, Path, description = "Room ID."), Page),
+    responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
+pub(super) async fn list(
+    caller: Caller<Read>,
+    Path(room): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Accounts>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let work = async { Ok(caller.service.invitees(&room).await?) };
+    accounts(&caller.read("list_room_invitations", work).await?, page)
+}
+
+/// Accepts an account's invitation to a room.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "acceptInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The account is a member."), OrProblem))]
+pub(super) async fn accept(
+    caller: Caller<Operate>,
+    Path((account, room)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let (service, actor) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let concerned = Concerned::from(&actor.account).room(&room);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let work = async move { Ok(service.accept_invitation(&actor, &room).await?) };
+    caller.change("accept_invitation", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Declines an account's invitation to a room.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "declineInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The invitation was declined."), OrProblem))]
+pub(super) async fn decline(
+    caller: Caller<Operate>,
+    Path((account, room)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let (service, actor) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let concerned = Concerned::from(&actor.account).room(&room);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let work = async move { Ok(service.decline_invitation(&actor, &room).await?) };
+    caller.change("decline_invitation", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Creates an invitation link.
+///
+/// A private room needs the `admin` role.
+#[utoipa::path(post, path = "/api/v1/rooms/{room}/links", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "createLink", params(("room" = String, Path, description = "Room ID.")),
+    request_body = NewLink, responses((status = 201, description = "The link.", body = Link), OrProblem))]
+pub(super) async fn create_link(
+    caller: Caller<Operate>,
+    Path(room): Path<String>,
+    Body(given): Body<NewLink>,
+) -> Result<(StatusCode, Json<Link>), Problem> {
+    let service = Arc::clone(&caller.service);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let actor = rooms::acting(&service, &room, given.by.as_deref()).await?;
+    let is_private = rooms::find(&service, &room).await?.private;
+    caller.require_admin_if(is_private, "create a link to a private room")?;
+    let concerned = Concerned::from(&actor.account).room(room.as_str());
+    let work = async move { Ok(service.create_link(&actor, &room, given.seconds).await?) };
+    let (token, expires_unix_millis) = caller.change("create_link", concerned, work).await?;
+    Ok((
+        StatusCode::CREATED,
+        Json(Link {
+            token,
+            expires_unix_millis,
+        }),
+    ))
+}
+
+/// Invalidates all links to a room.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/links", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "revokeLinks", params(("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The links were revoked."), OrProblem))]
+pub(super) async fn revoke_links(
+    caller: Caller<Operate>,
+    Path(room): Path<String>,
+) -> Result<StatusCode, Problem> {
+    let service = Arc::clone(&caller.service);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let concerned = Concerned::from(&room);
+    let work = async move { Ok(service.revoke_links(&Principal::system(), &room).await?) };
+    caller.change("revoke_links", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Adds an account to the room of a link.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/links", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "joinByLink", params(("account" = String, Path, description = "Account ID.")),
+    request_body = LinkToken, responses((status = 200, description = "The account is a member.", body = JoinedRoom), OrProblem))]
+pub(super) async fn join_by_link(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+    Body(given): Body<LinkToken>,
+) -> Result<Json<JoinedRoom>, Problem> {
+    let (service, actor) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let concerned = Concerned::from(&actor.account);
+    let work = async move { Ok(service.join_by_link(&actor, &given.token).await?.to_string()) };
+    let joined = caller.make("join_by_link", concerned, work, |concerned, room: &String| {
+        concerned.room(room)
+    });
+    Ok(Json(JoinedRoom { room: joined.await? }))
+}

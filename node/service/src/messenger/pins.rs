@@ -1,0 +1,141 @@
+//! Pinned messages. A pin is only a `mid`, so each reader gets a message only if its own history has it.
+
+use super::history::fitting;
+use super::{Chat, Visibility};
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use tim_core::conversation::{Entry, MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
+use tim_core::id::{AccountId, ContentHash, ConversationId, Mid};
+use tim_wire::extension::TimResponse;
+
+impl Service {
+    /// Pins or unpins a message for everybody. In a room, the principal is a manager or [`Principal::system`].
+    #[crate::boxed]
+    pub async fn pin_message(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        change: PinChange,
+    ) -> Result<(), Error> {
+        let account = &principal.account;
+        self.require_invitations(principal, "a pinned message")?;
+        self.check_chat(account, chat)?;
+        let vouched = self.may_pin(principal, chat).await?;
+        let conversation = chat.conversation(account);
+        if change.pinned {
+            let visibility = match *account == AccountId::system() {
+                true => Visibility::all(),
+                false => self.readable(account, chat).await?,
+            };
+            if self
+                .messages_at(&conversation, &visibility, &[change.mid])
+                .await?
+                .is_empty()
+            {
+                return Err(Refusal::NoSuchMessage.into());
+            }
+        }
+        let pins = self.runtime.databases.pins(&conversation).await?;
+        if pins.contains(&change.mid) == change.pinned {
+            return Ok(());
+        }
+        let mut changes = Vec::new();
+        if change.pinned && pins.len() >= MAX_PINS {
+            // Erasure and retention leave pins behind, which no client can see and remove.
+            let kept = self.unerased(&conversation, &pins).await?;
+            let stale = pins.iter().filter(|mid| !kept.contains(mid));
+            changes.extend(stale.map(|&mid| PinChange { mid, pinned: false }));
+        }
+        changes.push(change);
+        for change in changes {
+            let body = (change.to_body(), ContentHash::default());
+            let mut draft = match chat {
+                Chat::Room(room) => Draft::in_room(
+                    principal,
+                    (room.clone(), account.clone()),
+                    RoomOperation::Pin,
+                    body,
+                ),
+                Chat::Peer(peer) => Draft::new(principal, (conversation, peer.clone()), Operation::Pin, body),
+            };
+            draft.submission.vouched = vouched;
+            Box::pin(self.commit(draft)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the pinned messages below `before` that the principal may read, highest `mid` first.
+    pub(super) async fn pins(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        before: Option<Mid>,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        self.require_invitations(principal, "a pinned message")?;
+        let (viewer, conversation) = (&principal.account, chat.conversation(&principal.account));
+        let visibility = self.readable(viewer, chat).await?;
+        let mut pins = self.runtime.databases.pins(&conversation).await?;
+        pins.retain(|mid| before.is_none_or(|before| *mid < before));
+        let found = self.messages_at(&conversation, &visibility, &pins).await?;
+        let entries: Vec<Entry> = found.into_iter().map(|(_, entry)| entry).collect();
+        let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
+        messages.truncate(fitting(&messages, bytes_max));
+        Ok(TimResponse {
+            more: Some(!messages.is_empty() && messages.len() < entries.len()),
+            messages: Some(messages),
+            ..TimResponse::default()
+        })
+    }
+
+    /// Returns the `mid`s of all pinned messages, for an administrator. `account` is the other side of a [`Chat::Peer`].
+    #[crate::boxed]
+    pub async fn pinned_mids(&self, account: &AccountId, chat: &Chat) -> Result<Vec<Mid>, Error> {
+        if let Chat::Room(room) = chat {
+            self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        }
+        let conversation = chat.conversation(account);
+        let pins = self.runtime.databases.pins(&conversation).await?;
+        self.unerased(&conversation, &pins).await
+    }
+
+    /// Returns whether something other than friendship allows it in a direct conversation.
+    async fn may_pin(&self, principal: &Principal, chat: &Chat) -> Result<bool, Error> {
+        match chat {
+            Chat::Room(room) => self
+                .moderated_room(principal, room, RoomOperation::Pin)
+                .await
+                .map(|_| false),
+            Chat::Peer(peer) if *peer == principal.account => Ok(true),
+            Chat::Peer(peer) => {
+                self.require_administered(principal).await?;
+                let vouched = self.authorise(principal, peer, None, None).await?;
+                self.check_relations(&principal.account, peer, vouched).await?;
+                Ok(vouched)
+            }
+        }
+    }
+
+    async fn unerased(&self, conversation: &ConversationId, mids: &[Mid]) -> Result<Vec<Mid>, Error> {
+        let found = self.messages_at(conversation, &Visibility::all(), mids).await?;
+        Ok(found.into_iter().map(|(mid, _)| mid).collect())
+    }
+
+    /// Returns those of the messages that exist and are visible, in order.
+    async fn messages_at(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        mids: &[Mid],
+    ) -> Result<Vec<(Mid, Entry)>, Error> {
+        let mut found = Vec::new();
+        for mid in mids {
+            let entry = self.runtime.databases.entry_by_mid(conversation, *mid).await?;
+            let entry = entry.filter(|entry| entry.kind.is_message() && visibility.shows(entry));
+            found.extend(entry.map(|entry| (*mid, entry)));
+        }
+        Ok(found)
+    }
+}

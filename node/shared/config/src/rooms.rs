@@ -1,0 +1,36 @@
+//! Who may add an account to a room.
+
+use crate::LoadError;
+use serde::{Deserialize, Serialize};
+
+/// Section `[rooms]`: invitations.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct Rooms {
+    /// If true, an account that a non-friend adds to a room is only invited, and becomes a member when it accepts. This also
+    /// applies to the admin APIs. If false, as in upstream tim, any account can reach any other through a room. Below
+    /// feature level 3, true lets only friends add an account.
+    pub invitations_need_consent: bool,
+    /// Maximum unanswered invitations per invited account. Further ones fail with 4111.
+    pub open_invitations_max: u32,
+}
+
+impl Default for Rooms {
+    fn default() -> Self {
+        Self {
+            invitations_need_consent: false,
+            open_invitations_max: 100,
+        }
+    }
+}
+
+impl Rooms {
+    pub(crate) fn validate(&self) -> Result<(), LoadError> {
+        LoadError::in_range(
+            "rooms.open_invitations_max",
+            self.open_invitations_max.into(),
+            0..=10_000,
+        )
+    }
+}

@@ -1,0 +1,188 @@
+//! Invitations, links, announcement rooms and pins through the admin API and a restart, and their limits. The reference model
+//! checks the permissions.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::administered::Administered;
+use crate::support::messenger::{in_room, request};
+use crate::support::people::to_room;
+use crate::support::raw::Raw;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_wire::extension::{TimRequest, event, op};
+use tim_wire::structs::operation;
+use tim_wire::{Command, Encoding};
+
+const CONFIG: &str = "[rooms]\ninvitations_need_consent = true\nopen_invitations_max = 1";
+
+async fn call(it: &Administered, method: &str, path: &str, body: Value) -> (u16, Value) {
+    it.call(0, &it.admin, (method, path), body).await
+}
+
+async fn status(it: &Administered, method: &str, path: &str) -> u16 {
+    call(it, method, path, Value::Null).await.0
+}
+
+async fn get(it: &Administered, path: &str) -> Value {
+    call(it, "GET", path, Value::Null).await.1
+}
+
+async fn private_room(it: &Administered, founder: &str) -> String {
+    let room = json!({"founder": founder, "topic": "plans", "private": true});
+    call(it, "POST", "/rooms", room).await.1["room"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+async fn log_in(it: &Administered, name: &str) -> Raw {
+    let mut client = Raw::messenger(it.cluster.nodes[0].client_port, name, None, Encoding::Json).await;
+    client.offline().await;
+    client
+}
+
+async fn restart(it: &mut Administered) {
+    it.cluster.kill(0);
+    it.cluster.spawn(0);
+    it.cluster.ready(0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
+    let mut it = Administered::start(1, CONFIG).await;
+    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let (carol, dave) = (it.register("carol").await, it.register("dave").await);
+    let (ended, room) = (private_room(&it, &alice).await, private_room(&it, &alice).await);
+    let (add, links) = (
+        format!("/rooms/{room}/members/{bob}"),
+        format!("/rooms/{room}/links"),
+    );
+    assert_eq!(
+        status(&it, "PUT", &format!("/rooms/{ended}/members/{bob}")).await,
+        204
+    );
+    let (code, problem) = call(&it, "PUT", &add, Value::Null).await;
+    assert!(
+        code == 409 && problem.to_string().contains("open_invitations_max"),
+        "{problem}"
+    );
+    assert_eq!(status(&it, "DELETE", &format!("/rooms/{ended}")).await, 204);
+    assert_eq!(
+        [status(&it, "PUT", &add).await, status(&it, "PUT", &add).await],
+        [204; 2]
+    );
+    let hour = json!({"seconds": 3_600});
+    assert_eq!(
+        it.call(0, &it.operate, ("POST", &links), hour.clone()).await.0,
+        403
+    );
+    let revoked = call(&it, "POST", &links, hour.clone()).await.1;
+    assert_eq!(status(&it, "DELETE", &links).await, 204);
+    let valid = call(&it, "POST", &links, hour).await.1;
+    let short = call(&it, "POST", &links, json!({"seconds": 1})).await.1;
+    it.cluster.advance(Duration::from_secs(2)).await;
+    restart(&mut it).await;
+
+    assert_eq!(
+        get(&it, &format!("/rooms/{room}/invitations")).await["accounts"],
+        json!([bob])
+    );
+    let listed = log_in(&it, "bob")
+        .await
+        .call(request(op::CONVERSATIONS))
+        .await
+        .conversations
+        .unwrap();
+    let listed: Vec<_> = listed
+        .into_iter()
+        .map(|one| (one.invited, one.invited_by, one.topic))
+        .collect();
+    assert_eq!(listed, [(Some(true), Some(alice), Some("plans".to_owned()))]);
+    assert_eq!(
+        status(&it, "PUT", &format!("/accounts/{bob}/invitations/{room}")).await,
+        204
+    );
+    let join = async |account: &str, link: &Value| {
+        call(
+            &it,
+            "POST",
+            &format!("/accounts/{account}/links"),
+            json!({"token": link["token"]}),
+        )
+        .await
+    };
+    assert_eq!(join(&carol, &valid).await, (200, json!({"room": room})));
+    for link in [revoked, short, json!({"token": "x"})] {
+        let (code, problem) = join(&dave, &link).await;
+        assert!(
+            code == 409 && problem.to_string().contains("TIM-P132"),
+            "{problem}"
+        );
+    }
+    assert_eq!(get(&it, &format!("/rooms/{room}")).await["members"], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pin_of_an_erased_message_frees_its_place_and_pins_survive_a_restart() {
+    let mut it = Administered::start(1, "").await;
+    let alice = it.register("alice").await;
+    let room = private_room(&it, &alice).await;
+    let (mut client, mut mids) = (log_in(&it, "alice").await, Vec::new());
+    for number in 0..11 {
+        let message = to_room(&room, operation::NORMAL, &number.to_string());
+        client.send_struct(Command::Message, &message).await;
+        mids.push(client.message().await.mid.unwrap());
+    }
+    let pin = |mid: i64| TimRequest {
+        mid: Some(mid),
+        pinned: Some(true),
+        ..in_room(op::PIN_MESSAGE, &room)
+    };
+    for mid in &mids[..10] {
+        client.call(pin(*mid)).await;
+    }
+    assert_eq!(client.event(event::PINS).await.room.as_ref(), Some(&room));
+    assert_eq!(
+        client.try_call(pin(mids[10])).await.error.unwrap().code,
+        Some(4111)
+    );
+    assert_eq!(
+        status(&it, "DELETE", &format!("/rooms/{room}/history/{}", mids[3])).await,
+        204
+    );
+    assert_eq!(
+        status(&it, "PUT", &format!("/rooms/{room}/pins/{}", mids[10])).await,
+        204
+    );
+    let announce = json!({"announcement": true});
+    assert_eq!(
+        call(&it, "PATCH", &format!("/rooms/{room}/settings"), announce)
+            .await
+            .0,
+        204
+    );
+    restart(&mut it).await;
+
+    mids.remove(3);
+    mids.reverse();
+    assert_eq!(
+        get(&it, &format!("/rooms/{room}/pins")).await["numbers"],
+        json!(mids)
+    );
+    let mut client = log_in(&it, "alice").await;
+    let pins = client.call(in_room(op::PINS, &room)).await.messages.unwrap();
+    assert_eq!(
+        Vec::from_iter(pins.iter().filter_map(|item| item.message.mid)),
+        mids
+    );
+    assert_eq!(get(&it, &format!("/rooms/{room}")).await["announcement"], true);
+    let undo = TimRequest {
+        announcement: Some(false),
+        ..in_room(op::CONFIGURE_ROOM, &room)
+    };
+    assert_eq!(
+        client.try_call(undo).await.error.unwrap().code,
+        Some(4105),
+        "the lock is stored"
+    );
+}
