@@ -1,19 +1,10 @@
 import { randomBytes } from "node:crypto";
-import { sameBytes } from "../../../node/sdk/src/device_store.ts";
-import { type Client, type Conversation, type DeviceStore, newMessageId } from "../../../node/sdk/src/index.ts";
+import { type Client, type Conversation, newMessageId } from "../../../node/sdk/src/index.ts";
 import { expect } from "../support/fixtures.ts";
-import { befriend, NodeWebSocket, record, test, texts } from "./steps.ts";
+import { befriend, memoryStore, NodeWebSocket, record, test, texts } from "./steps.ts";
 
 const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 4\n";
 test.use({ clusterOptions: { config, attachments: true } });
-
-function memoryStore(): DeviceStore {
-  const states = new Map<string, Uint8Array | undefined>();
-  return {
-    load: async (account) => states.get(account),
-    save: async (account, state, previous) => sameBytes(states.get(account), previous) && !!states.set(account, state),
-  };
-}
 
 const credentials = (name: string) => ({ name, password: "secret" });
 const device = (id: string, encryption = memoryStore()) => ({ device: { id }, encryption });

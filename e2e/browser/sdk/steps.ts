@@ -1,7 +1,15 @@
 // Steps that the SDK's tests share.
 
 import { createRequire } from "node:module";
-import { Client, type ClientOptions, type Events, register, type Socket } from "../../../node/sdk/src/index.ts";
+import { sameBytes } from "../../../node/sdk/src/device_store.ts";
+import {
+  Client,
+  type ClientOptions,
+  type DeviceStore,
+  type Events,
+  register,
+  type Socket,
+} from "../../../node/sdk/src/index.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { test as base } from "../support/fixtures.ts";
 
@@ -50,4 +58,12 @@ export async function texts(messages: AsyncIterable<{ text?: string }>) {
   const all = [];
   for await (const { text } of messages) all.push(text);
   return all;
+}
+
+export function memoryStore(): DeviceStore {
+  const states = new Map<string, Uint8Array | undefined>();
+  return {
+    load: async (account) => states.get(account),
+    save: async (account, state, previous) => sameBytes(states.get(account), previous) && !!states.set(account, state),
+  };
 }

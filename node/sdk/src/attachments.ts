@@ -2,8 +2,10 @@
 
 import { TimError } from "./errors.ts";
 
+const NAME_BYTES_MAX = 255;
+
 export interface UploadOptions {
-  /** Default: the name of a `File`, or else `file`. */
+  /** Default: the name of a `File`, or else `file`. A name of more than 255 bytes is shortened before its extension. */
   name?: string;
   /** Default: the type of a `Blob`, or else `application/octet-stream`. */
   mediaType?: string;
@@ -18,6 +20,14 @@ export interface DownloadOptions {
   /** The offset after the last byte. Default, and at most: the size. */
   end?: number;
   signal?: AbortSignal;
+}
+
+/** Cuts a file name to the server's limit, between two characters. It keeps an extension of up to 16 characters. */
+export function shortenName(name: string): string {
+  const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
+  const [stem, encoder] = [name.slice(0, name.length - extension.length), new TextEncoder()];
+  const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
+  return stem.slice(0, read) + extension;
 }
 
 /** Uploads the content. After a failure, it releases the reserved quota. */

@@ -1,13 +1,18 @@
-// The operations of the tim protocol, one method each.
+// The operations of the tim protocol, one method each, and those that combine several requests.
 
 import { TimError } from "./errors.ts";
 import { exportLines } from "./export.ts";
-import { type ClientOptions, Messenger } from "./messenger.ts";
+import { type HistoryPage, required, toHistoryMessage, toTarget } from "./extension.ts";
+import { type ForwardOptions, forwardedContent } from "./forward.ts";
+import { Management } from "./management.ts";
+import { collect, MessageWriter, type StreamOptions } from "./message_writer.ts";
+import type { ClientOptions } from "./messenger.ts";
 import {
   asContent,
   type Content,
   type Conversation,
   type Message,
+  newMessageId,
   OdType,
   type Presence,
   type Profile,
@@ -17,6 +22,14 @@ import {
 } from "./model.ts";
 import { isNetworkId, parseAddress } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
+import {
+  checkSearch,
+  type SearchCursor,
+  type SearchOptions,
+  type SearchPage,
+  searchPage,
+  startSearch,
+} from "./search.ts";
 import { Command, type Payload, toBase64 } from "./wire.ts";
 
 /** `rtype` of command 41. */
@@ -48,7 +61,7 @@ const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 } as cons
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 } as const;
 
 /** A session of one account. Add handlers with `on`, then call `connect`. Calls fail with a `TimError`. */
-export class Client extends Messenger {
+export class Client extends Management {
   #subscriptions = new Set<string>();
 
   constructor(options: ClientOptions) {
@@ -65,6 +78,67 @@ export class Client extends Messenger {
       throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
     }
     return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
+  }
+
+  /** Starts a message that grows on online devices. In an encrypted conversation, only `finish` sends anything. */
+  async startMessage(to: Conversation, { replyTo, mentions, extend }: StreamOptions = {}): Promise<MessageWriter> {
+    const [id, content] = [newMessageId(), { replyTo, mentions, extend }];
+    if (await this.isEncrypted(to)) {
+      return new MessageWriter(
+        id,
+        collect(async (text) => (await this.send(to, { ...content, text }, { id })).mid),
+      );
+    }
+    const messageId = Number(id);
+    await this.request("startMessage", {
+      ...toTarget(to),
+      messageId,
+      extend: toWire(to, OdType.Message, content).extend,
+    });
+    return new MessageWriter(id, {
+      append: (offset, text) => this.request("appendMessage", { messageId, offset, text }),
+      finish: async (offset) => required((await this.request("finishMessage", { messageId, offset })).mid, "mid"),
+    });
+  }
+
+  /** Streams a message, and resolves once it is stored. If `pieces` fails, the server stores it as incomplete. */
+  async streamMessage(
+    to: Conversation,
+    pieces: AsyncIterable<string> | Iterable<string>,
+    options?: StreamOptions,
+  ): Promise<{ id: string; mid: number }> {
+    const writer = await this.startMessage(to, options);
+    for await (const piece of pieces) await writer.write(piece);
+    return writer.finish();
+  }
+
+  /** Sends a copy of a message and its file, without its reply target and mentions. */
+  async forward(from: Conversation, mid: number, to: Conversation, options?: ForwardOptions): Promise<Message> {
+    const { peer: toPeer, room: toRoom } = toTarget(to);
+    const copy = async () => {
+      const { attachment } = await this.request("copyAttachment", { ...toTarget(from), mid, toPeer, toRoom });
+      return required(attachment, "attachment").id;
+    };
+    return this.send(to, await forwardedContent(this, { ...options, from, mid, to }, copy));
+  }
+
+  /**
+   * Finds the messages that contain `text`, ignoring case. Encrypted conversations are searched on this device. The
+   * server sees `text`, unless `conversation` is an encrypted one.
+   */
+  async search(text: string, { conversation, cursor, limit = 50 }: SearchOptions = {}): Promise<SearchPage> {
+    checkSearch(text, limit);
+    const host = {
+      server: (token?: string) =>
+        this.#searchServer({ ...(conversation && toTarget(conversation)), text, token, limit }),
+      history: (of: Conversation, before?: number) =>
+        this.historyPage(of, { before, limit: 100 }).catch((error) => {
+          // This account has left the room since the search began.
+          if (conversation || error.kind !== "rejected" || error.temporary) throw error;
+          return { messages: [], more: false };
+        }),
+    };
+    return searchPage(host, text, cursor ?? (await this.#startSearch(conversation)), limit);
   }
 
   /** Sends a message to online devices only, without storing it. Returns false if this client is offline. */
@@ -178,7 +252,10 @@ export class Client extends Messenger {
     return this.#change(Business.Dissolve, room);
   }
 
-  /** Adds an account, or accepts its join request. In an encrypted room, only the founder can. */
+  /**
+   * Adds an account, or accepts its join request. In an encrypted room, only the founder can. A server that requires
+   * consent only invites a non-friend.
+   */
   async addMember(room: string, account: string): Promise<void> {
     await this.#changeMembers(room, async (isEncrypted) => {
       if (isEncrypted) await this.encryption.admit(room, [account]);
@@ -218,7 +295,7 @@ export class Client extends Messenger {
     return this.#list(Business.Banned, room);
   }
 
-  /** Unknown and dissolved rooms are omitted. */
+  /** Unknown and dissolved rooms are omitted. Of a private room, only members and invitees get more than `gtype`. */
   roomDetails(rooms: string[]): Promise<Map<string, Room>> {
     return this.#details(Nodes.Rooms, rooms);
   }
@@ -258,6 +335,24 @@ export class Client extends Messenger {
   /** Pushes a frame to a virtual room. Returns false if this client is offline. A rejection is an `error` event. */
   pushStream(room: string, data: Uint8Array, dtype = 0): boolean {
     return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
+  }
+
+  async #startSearch(conversation?: Conversation): Promise<SearchCursor> {
+    if (conversation) return startSearch([(await this.isEncrypted(conversation)) ? { conversation } : {}]);
+    if (!this.e2ee) return startSearch([{}]);
+    await this.syncConversations();
+    return startSearch([{}, ...this.conversations.filter(({ encrypted, invited }) => encrypted && !invited)]);
+  }
+
+  async #searchServer(fields: object): Promise<HistoryPage & { token?: string }> {
+    const { messages: items = [], more = false, token } = await this.request("search", fields);
+    const messages = [];
+    for (const item of items) {
+      const found = toHistoryMessage(item, this.account);
+      // As in history, a plain message is refused if this device knows that it should be encrypted.
+      messages.push(...((await this.e2ee?.messages.decryptPage(found.conversation, [found])) ?? [found]));
+    }
+    return { messages: messages.filter(({ unreadable }) => !unreadable), more, token };
   }
 
   #resubscribe(): void {

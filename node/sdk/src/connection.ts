@@ -18,8 +18,12 @@ const CLOSE_RECONNECTING = 4000;
 /**
  * `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected.
  * With a name and password as well, the server checks those if the token is unusable.
+ * `credential` comes from `createDeviceCredential`, and needs the same `device.id`. It replaces all other fields.
  */
-export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
+export type Credentials =
+  | Account
+  | (Partial<Account> & { token: string | (() => string | Promise<string>) })
+  | (Partial<Account> & { credential: string });
 
 export type State = Events["state"]["state"];
 
@@ -42,7 +46,7 @@ export interface ConnectionOptions {
   credentials: Credentials;
   /** A stable ID that gives the device its own delivery cursor, a description, and its class for session limits. */
   device?: { id?: string; resource?: string; termtyp?: number };
-  /** Opts in to edits, reactions and the events `read`, `typing` and `changed`. */
+  /** Opts in to edits, reactions and the events that are not stored, such as `read`, `typing` and `growing`. */
   extensions?: boolean;
   /** Default: the global `WebSocket`. Before Node.js 22, pass the `ws` package. */
   WebSocket?: new (
@@ -84,6 +88,9 @@ export class Connection {
     this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
     if (!this.#WebSocket)
       throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+    if ("credential" in options.credentials && !options.device?.id) {
+      throw new TypeError("a device credential needs device.id, the ID of the device that created it");
+    }
   }
 
   get url(): string {
@@ -95,6 +102,11 @@ export class Connection {
     const { credentials } = this.#options;
     if (credentials.password === undefined) return;
     this.#options = { ...this.#options, credentials: { ...credentials, password } };
+  }
+
+  /** Sets the device credential for later logins, if this client has one. */
+  updateCredential(credential: string): void {
+    if ("credential" in this.#options.credentials) this.#options = { ...this.#options, credentials: { credential } };
   }
 
   skipBackoff(): void {
@@ -151,6 +163,9 @@ export class Connection {
     const { credentials, device: { id, resource, termtyp } = {}, extensions } = this.#options;
     const { name, password: pwd, domain } = credentials;
     const keys = { "tim.extensions": extensions ? "1" : undefined, "tim.device": id };
+    if ("credential" in credentials) {
+      return { resource, termtyp, extend: { ...keys, "tim.credential": credentials.credential } };
+    }
     const login = { name, pwd, domain, resource, termtyp, extend: extensions || id !== undefined ? keys : undefined };
     if (!("token" in credentials)) return login;
     if (typeof credentials.token !== "function") return { ...login, token: credentials.token };

@@ -3,7 +3,7 @@
 // Predictions never enter the synced state. The token covers that state, so no sync would correct a wrong one.
 
 import { type ConversationSummary, type Response, toSummary, type WireConversation } from "./extension.ts";
-import { type Conversation, conversationId, type Message } from "./model.ts";
+import { type Conversation, conversationId, type Message, mentionsAccount } from "./model.ts";
 
 const UNREAD_MAX = 100;
 const PREDICTIONS_MAX = 1000;
@@ -122,14 +122,15 @@ export function afterMessage(message: Message, me: string): Prediction {
     if (preview.mid <= (summary.preview?.mid ?? 0)) return undefined;
     const isUnread = preview.from !== me && preview.mid > summary.readMid;
     const unread = isUnread ? Math.min(summary.unread + 1, UNREAD_MAX) : 0;
-    return { preview, unread, timestamp: Math.max(summary.timestamp, preview.timestamp) };
+    const mentions = isUnread ? Math.min(summary.mentions + Number(mentionsAccount(message, me)), unread) : 0;
+    return { preview, unread, mentions, timestamp: Math.max(summary.timestamp, preview.timestamp) };
   };
 }
 
 /** The unread count after a partial read is left to the server. */
 export function afterOwnRead(mid: number): Prediction {
-  return ({ readMid, preview, unread }) =>
-    mid > readMid ? { readMid: mid, unread: mid >= (preview?.mid ?? 0) ? 0 : unread } : undefined;
+  return ({ readMid, preview }) =>
+    mid > readMid ? { readMid: mid, ...(mid >= (preview?.mid ?? 0) && { unread: 0, mentions: 0 }) } : undefined;
 }
 
 export function afterPeerRead(mid: number): Prediction {

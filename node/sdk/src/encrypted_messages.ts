@@ -9,17 +9,19 @@ import {
   type Conversation,
   conversationId,
   type Event,
+  fromExtend,
   type Member,
   type Message,
   OdType,
   type Outgoing,
   type Protection,
+  toExtend,
 } from "./model.ts";
 import { isNetworkId } from "./network.ts";
 import { fromBase64, toBase64 } from "./wire.ts";
 
 const PLACEHOLDER = "[Encrypted message]";
-const KEY_EPOCH = "e2";
+export const KEY_EPOCH = "e2";
 const ENCRYPTION_REQUIRED = "TIM-P117";
 const STALE_KEY_EPOCH = "TIM-P118";
 /** How often a message is encrypted while the key epoch keeps changing. */
@@ -48,7 +50,7 @@ interface Explained {
   explanation?: string;
 }
 
-type Body = Pick<Message, "text" | "data" | "extend" | "replyTo" | "attachment"> & Protection;
+type Body = Omit<Content, "udtype"> & Pick<Message, "attachment" | "incomplete"> & Protection;
 
 interface Incoming {
   sender: string;
@@ -89,12 +91,12 @@ export class EncryptedMessages {
   }
 
   async isEncrypted(conversation: Conversation): Promise<boolean> {
-    if (isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation))) return true;
+    if (this.#isMarked(conversation)) return true;
     const chat = toTarget(conversation);
     // Before the first login, the request also waits for the account's ID.
     const listed = this.#host.account() ? this.#host.listedAsEncrypted(conversation) : undefined;
     const isReported = listed ?? (await this.#host.request("conversationKeys", chat)).epoch !== undefined;
-    const isPinned = (await this.#keys.exist()) && (await this.#keys.run<boolean>("knownEncrypted", { chat }));
+    const isPinned = await this.#isPinned(conversation);
     if (!isReported && !isPinned) return false;
     this.markEncrypted(conversation);
     // This pins it for later sessions. Sending does too, and reports any failure.
@@ -122,15 +124,23 @@ export class EncryptedMessages {
           this.markEncrypted(to);
         }
       }
-      const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
-      return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
+      // History keeps only an edit's ciphertext, so it repeats the fields that an edit cannot change.
+      const { replyTo, attachment, mentions, forwarded } =
+        odType === OdType.Edit ? ((await original()) ?? {}) : content;
+      const whole = { ...content, replyTo, attachment, mentions, forwarded };
+      return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit);
     });
   }
 
-  /** Returns nothing for a reaction that cannot be read. */
+  /** Returns nothing for a reaction that cannot be read, and for pieces in an encrypted conversation. */
   async decryptEvent(event: Event): Promise<Event | undefined> {
     const [name, body] = event;
+    if (name === "growing") {
+      return this.#isMarked(body.conversation) || (await this.#isPinned(body.conversation)) ? undefined : event;
+    }
     if (name === "reaction") {
+      // A moderator's removal is not encrypted. It has no content to forge.
+      if (!body.text && !body.data) return event;
       const { conversation, account, mid } = body;
       const [result] = await this.#decrypt(conversation, [{ sender: account, mid, kind: "reaction", body }], true);
       return result?.unreadable ? undefined : [name, { ...body, ...result, text: result?.text ?? "" }];
@@ -163,6 +173,14 @@ export class EncryptedMessages {
     });
   }
 
+  #isMarked(conversation: Conversation): boolean {
+    return isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation));
+  }
+
+  async #isPinned(conversation: Conversation): Promise<boolean> {
+    return (await this.#keys.exist()) && this.#keys.run<boolean>("knownEncrypted", { chat: toTarget(conversation) });
+  }
+
   async #decrypt(conversation: Conversation, items: Incoming[], live: boolean): Promise<Body[]> {
     const incoming = items.map(({ body: { text, data, extend }, ...rest }) => {
       const epoch = extend?.[KEY_EPOCH];
@@ -183,7 +201,9 @@ export class EncryptedMessages {
     submit: (content: Content) => Promise<Message>,
   ): Promise<Message> {
     const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
-    const attachment = odType === OdType.Edit ? undefined : content.attachment;
+    const { attachment, mentions: mentioned }: Content = odType === OdType.Edit ? {} : content;
+    // The server counts mentions and wakes their devices, so it gets a copy. Other clusters would reject it.
+    const mentions = isNetworkId(this.#host.account()) ? undefined : mentioned;
     const fields = { chat, content: plaintext, messageId: id };
     for (let attempt = 1; ; attempt++) {
       const { data, epoch, excluded } = await this.#keys.run<{ data: string; epoch: string; excluded: Member[] }>(
@@ -192,7 +212,7 @@ export class EncryptedMessages {
       );
       try {
         const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
-        const echo = await submit({ ...frame, udtype: content.udtype, attachment });
+        const echo = await submit({ ...frame, udtype: content.udtype, attachment, mentions });
         // The message is stored, so a failure to record that must not fail the call.
         if (odType === OdType.Message) await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => {});
         const decrypted = { result: "content", content: plaintext, verified: true, retired: false } as const;
@@ -234,7 +254,8 @@ function kindOf(odType: number): Kind | undefined {
   )[odType];
 }
 
-function toPlaintext(odType: number, { text, data, extend, replyTo, attachment }: Content, target?: number): Plaintext {
+function toPlaintext(odType: number, content: Content, target?: number): Plaintext {
+  const [{ text, data, replyTo, attachment }, extend] = [content, toExtend(content)];
   if (attachment && !("key" in attachment)) {
     const message = "the attachment was uploaded without encryption; upload it again and send a new message";
     throw new TimError("encryption", message, { reason: "plainAttachment" });
@@ -246,15 +267,17 @@ function toPlaintext(odType: number, { text, data, extend, replyTo, attachment }
 /** Returns the fields that replace the frame's. Nothing that the sender has not authenticated remains. */
 function toBody(frame: Body, { decrypted, explanation = "" }: Explained): Body {
   if (decrypted.result === "plain") return frame;
+  const unmarked = { mentions: undefined, forwarded: undefined, incomplete: undefined };
   const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
   if (decrypted.result === "unreadable") {
-    return { ...empty, unreadable: { reason: decrypted.reason, explanation } };
+    return { ...empty, ...unmarked, unreadable: { reason: decrypted.reason, explanation } };
   }
   const { content, verified, retired } = decrypted;
   return {
     text: content.text || undefined,
     data: content.data ? fromBase64(content.data) : undefined,
-    extend: Object.keys(content.extend ?? {}).length > 0 ? content.extend : undefined,
+    ...unmarked,
+    ...fromExtend(content.extend),
     replyTo: content.replyTo,
     attachment: content.attachment ? { ...content.attachment, id: frame.attachment?.id ?? "" } : undefined,
     encrypted: { verified, retired },

@@ -1,5 +1,6 @@
 // The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
 
+import { TimError } from "./errors.ts";
 import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
 import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
 
@@ -17,6 +18,10 @@ export interface ConversationSummary {
   preview?: Message;
   /** At most 100. */
   unread: number;
+  /** How many of the unread messages mention this account. */
+  mentions: number;
+  /** The newest message that this account has cleared, or 0. Delete local copies up to it. */
+  clearedMid: number;
   /** The newest message that this account has read, or 0. */
   readMid: number;
   /** The newest message that the other account of a direct conversation has read, or 0. */
@@ -35,6 +40,11 @@ export interface ConversationSummary {
   moderator: boolean;
   closed: boolean;
   historyHidden: boolean;
+  /** Whether only the founder and the managers can send. */
+  announcement: boolean;
+  /** Whether this account is invited, and not a member yet. */
+  invited: boolean;
+  invitedBy?: string;
   /** When a moderator's mute of this account ends. */
   mutedUntil?: number;
 }
@@ -60,7 +70,7 @@ export interface HistoryMessage extends Message {
 }
 
 export interface HistoryPage {
-  /** Newest first. */
+  /** Newest first, or with `after`, oldest first. */
   messages: HistoryMessage[];
   more: boolean;
 }
@@ -107,7 +117,7 @@ interface WireHistoryItem {
 }
 
 export interface Response {
-  event?: Target & { kind: string; account?: string; mid?: number };
+  event?: Target & { kind: string; account?: string; mid?: number; messageId?: Int64; offset?: number; text?: string };
   more?: boolean;
   token?: string;
   conversations?: WireConversation[];
@@ -121,12 +131,17 @@ export interface Response {
   records?: unknown[];
   epoch?: string;
   network?: object;
+  account?: string;
+  room?: string;
+  expiresAt?: Int64;
+  mid?: number;
 }
 
 export const toTarget = ({ account, room }: Conversation): Target =>
   account === undefined ? { room } : { peer: account };
 
-const fromTarget = ({ peer = "", room }: Target): Conversation => (room === undefined ? { account: peer } : { room });
+export const fromTarget = ({ peer = "", room }: Target): Conversation =>
+  room === undefined ? { account: peer } : { room };
 
 export function toSummary(wire: WireConversation, me: string): ConversationSummary {
   return {
@@ -135,6 +150,8 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     timestamp: toMillis(wire.timestamp),
     preview: wire.preview && toMessage(wire.preview, me),
     unread: wire.unread ?? 0,
+    mentions: wire.mentions ?? 0,
+    clearedMid: wire.clearedMid ?? 0,
     readMid: wire.readMid ?? 0,
     peerReadMid: wire.peerReadMid ?? 0,
     pinned: wire.pinned ?? false,
@@ -146,6 +163,9 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     moderator: wire.moderator ?? false,
     closed: wire.closed ?? false,
     historyHidden: wire.historyHidden ?? false,
+    announcement: wire.announcement ?? false,
+    invited: wire.invited ?? false,
+    invitedBy: wire.invitedBy,
     mutedUntil: wire.mutedUntil ? toMillis(wire.mutedUntil) : undefined,
   };
 }
@@ -180,7 +200,16 @@ export function toNotification({ event }: Response): Event | undefined {
       return ["read", { conversation, account, mid }];
     case "typing":
       return ["typing", { conversation, account }];
+    case "pins":
+      return ["pins", { conversation }];
+    case "profile":
+      return ["profile", { account }];
     default:
       return undefined;
   }
+}
+
+export function required<Value>(value: Value | undefined, name: string): Value {
+  if (value === undefined) throw new TimError("unsupported", `the server's response has no ${name}`);
+  return value;
 }

@@ -15,7 +15,9 @@ export type {
   Limits,
   PushInfo,
 } from "./extension.ts";
+export type { ForwardOptions } from "./forward.ts";
 export { type Account, register, requestToken } from "./http.ts";
+export type { MessageWriter, StreamOptions } from "./message_writer.ts";
 export type { ClientOptions } from "./messenger.ts";
 export {
   type Attachment,
@@ -24,8 +26,10 @@ export {
   conversationId,
   type Edit,
   type Events,
+  type GrowingMessage,
   type Member,
   type Message,
+  mentionsAccount,
   type Notice,
   newMessageId,
   type Presence,
@@ -43,3 +47,4 @@ export {
   type NetworkStatus,
   parseAddress,
 } from "./network.ts";
+export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";

@@ -1,6 +1,6 @@
-// The messenger extension: command 98, edits and reactions, as specified in docs/clients/messenger.md.
+// The messenger extension's conversation list, history, edits, reactions and files: docs/clients/messenger.md.
 
-import { type DownloadOptions, get, put, rangeOf, type UploadOptions } from "./attachments.ts";
+import { type DownloadOptions, get, put, rangeOf, shortenName, type UploadOptions } from "./attachments.ts";
 import type { SavedList } from "./conversation_list.ts";
 import { DeviceKeys } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
@@ -11,12 +11,10 @@ import { TimError } from "./errors.ts";
 import {
   type ConversationPage,
   type ConversationSummary,
-  type Device,
   type HistoryMessage,
   type HistoryPage,
-  type Limits,
-  type PushInfo,
   type Response,
+  required,
   toHistoryMessage,
   toSummary,
   toTarget,
@@ -71,7 +69,7 @@ export class Messenger extends Session {
     this.#hasExtensions = extensions;
     this.#synchronizer = new Synchronizer(
       {
-        fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
+        fetch: (token) => this.request("conversations", { token, limit: PAGE_SIZE }),
         changed: (items) => this.notify(["conversations", items]),
         failed: (error) => this.notify(["error", error]),
       },
@@ -116,23 +114,50 @@ export class Messenger extends Session {
 
   /** Returns the conversations that `token` does not cover, for applications that keep their own list. */
   async conversationPage({ token, limit }: { token?: string; limit?: number } = {}): Promise<ConversationPage> {
-    const page = await this.#request("conversations", { token, limit });
+    const page = await this.request("conversations", { token, limit });
     const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
     return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
   }
 
-  /** Returns messages with their edits and reactions. `before` is an exclusive `mid`. */
+  /** Returns messages with their edits and reactions. Pass at most one of `before` and `after`, an exclusive `mid`. */
   async historyPage(
     conversation: Conversation,
-    { before, limit }: { before?: number; limit?: number } = {},
+    { before, after, limit }: { before?: number; after?: number; limit?: number } = {},
   ): Promise<HistoryPage> {
-    const { messages = [], more = false } = await this.#request("history", {
-      ...toTarget(conversation),
-      mid: before,
-      limit,
-    });
-    const page = messages.map((item) => toHistoryMessage(item, this.account));
-    return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
+    return this.#page("history", conversation, { mid: before, after, limit });
+  }
+
+  /** Returns the message `mid`, unless it is erased or hidden from this account. */
+  async fetchMessage(conversation: Conversation, mid: number): Promise<HistoryMessage | undefined> {
+    const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+    return message?.mid === mid ? message : undefined;
+  }
+
+  /** Pins or unpins a message for everybody in the conversation. */
+  async pinMessage(conversation: Conversation, mid: number, pinned = true): Promise<void> {
+    await this.request("pinMessage", { ...toTarget(conversation), mid, pinned });
+  }
+
+  /** Returns the pinned messages, newest first. */
+  async pins(conversation: Conversation): Promise<HistoryMessage[]> {
+    const pinned: HistoryMessage[] = [];
+    for (;;) {
+      const { messages, more } = await this.#page("pins", conversation, { mid: pinned.at(-1)?.mid });
+      pinned.push(...messages);
+      if (!more || messages.length === 0) return pinned;
+    }
+  }
+
+  /** Removes the conversation from this account's list until it has a message after `mid`, by default the newest. */
+  async hide(conversation: Conversation, mid?: number): Promise<void> {
+    await this.request("hide", { ...toTarget(conversation), mid });
+  }
+
+  /** Hides the messages up to `mid`, by default the newest, from this account on all of its devices. This is final. */
+  async clearHistory(conversation: Conversation, mid?: number): Promise<void> {
+    const target = toTarget(conversation);
+    mid ??= (await this.request("history", { ...target, limit: 1 })).messages?.[0]?.message.mid;
+    if (mid !== undefined) await this.request("clearHistory", { ...target, mid });
   }
 
   /** Replaces the text, data and `extend` of a message that this account sent. */
@@ -155,7 +180,7 @@ export class Messenger extends Session {
 
   /** Advances this account's read position, on all of its devices. */
   async markRead(conversation: Conversation, mid: number): Promise<void> {
-    await this.#request("read", { ...toTarget(conversation), mid });
+    await this.request("read", { ...toTarget(conversation), mid });
     this.#synchronizer.read(conversation, this.account, mid, this.account);
   }
 
@@ -164,7 +189,7 @@ export class Messenger extends Session {
     const positions = new Map<string, number>();
     let page: Response = {};
     do {
-      page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
+      page = await this.request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
       for (const { account, mid } of page.receipts ?? []) positions.set(account, mid);
     } while (page.more);
     return positions;
@@ -175,7 +200,7 @@ export class Messenger extends Session {
     conversation: Conversation,
     { pinned, muted }: { pinned?: boolean; muted?: boolean },
   ): Promise<void> {
-    await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
+    await this.request("preferences", { ...toTarget(conversation), pinned, muted });
     this.#synchronizer.predict(conversation, (summary) => ({
       pinned: pinned ?? summary.pinned,
       muted: muted ?? summary.muted,
@@ -191,63 +216,13 @@ export class Messenger extends Session {
     return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
   }
 
-  /** Stops a member from sending to a room that this account leads. 0 seconds ends the mute. */
-  async muteMember(room: string, account: string, seconds: number): Promise<void> {
-    await this.#request("muteMember", { room, account, seconds });
-  }
-
-  /** Omitted fields keep their values. */
-  async configureRoom(
-    room: string,
-    { closed, historyHidden }: { closed?: boolean; historyHidden?: boolean },
-  ): Promise<void> {
-    await this.#request("configureRoom", { room, closed, historyHidden });
-  }
-
-  /** Returns this account's devices that have logged in with an ID. */
-  async devices(): Promise<Device[]> {
-    const { devices = [] } = await this.#request("devices");
-    return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
-  }
-
-  /** Deletes a device and ends its session. */
-  async removeDevice(device: string): Promise<void> {
-    await this.#request("removeDevice", { device });
-  }
-
-  async limits(): Promise<Limits> {
-    return required((await this.#request("info")).limits, "limits");
-  }
-
-  async pushInfo(): Promise<PushInfo> {
-    return (await this.#request("info")).push ?? { providers: [] };
-  }
-
-  /** Has the server wake this device for new messages. Call it after each login: a registration lasts 60 days. */
-  async registerPush(provider: PushInfo["providers"][number], address: string): Promise<void> {
-    await this.#request("registerPush", { provider, address });
-  }
-
-  async unregisterPush(): Promise<void> {
-    await this.#request("unregisterPush");
-  }
-
-  /**
-   * Deletes the account, its sent messages and this device's keys, and closes the client. A server with an external
-   * user database also needs the login `name`.
-   */
-  async deleteAccount(password: string, name?: string): Promise<void> {
-    await this.#request("deleteAccount", { password, name });
-    this.close();
-    if (await this.e2ee?.keys.exist()) await this.e2ee?.keys.delete();
-  }
-
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
   async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
     options.signal?.throwIfAborted();
     const blob = file instanceof Uint8Array ? new Blob([file as Uint8Array<ArrayBuffer>]) : file;
     // The server accepts no parameters, such as a charset.
-    const { name = (blob as Partial<File>).name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+    const { mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+    const name = shortenName(options.name ?? ((blob as Partial<File>).name || "file"));
     if (!(await this.isEncrypted(conversation))) return this.#put(conversation, blob, { ...options, name, mediaType });
     const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
     const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
@@ -268,7 +243,7 @@ export class Messenger extends Session {
     mid: number,
     options: DownloadOptions = {},
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
+    const message = (await this.isEncrypted(conversation)) ? await this.fetchMessage(conversation, mid) : undefined;
     if (message?.unreadable) throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
     const { url, size } = await this.downloadUrl(conversation, mid);
     if (!message?.encrypted) return get(url, size, options, this.timeoutMs);
@@ -286,7 +261,7 @@ export class Messenger extends Session {
       const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
       return toMessage(echo, this.account);
     };
-    const original = () => this.#message(to, mid ?? 0);
+    const original = () => this.fetchMessage(to, mid ?? 0);
     const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
     this.#synchronizer.message(message, this.account);
     return message;
@@ -294,12 +269,16 @@ export class Messenger extends Session {
 
   /** In a room with hidden history, edits arrive without content. Only members who may read the message can fetch it. */
   protected async complete(event: Event): Promise<Event | undefined> {
+    if (event[0] === "edited" || event[0] === "reaction") {
+      const { conversation, mid } = event[1];
+      if (mid <= (this.#synchronizer.list.get(conversation)?.clearedMid ?? 0)) return undefined;
+    }
     if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
       return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
     }
     const { conversation, mid } = event[1];
     try {
-      const message = await this.#message(conversation, mid);
+      const message = await this.fetchMessage(conversation, mid);
       if (!message) return undefined;
       const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
       return ["edited", { ...toEdit(message), timestamp, timestampNs }];
@@ -310,9 +289,10 @@ export class Messenger extends Session {
     }
   }
 
-  async #message(conversation: Conversation, mid: number): Promise<HistoryMessage | undefined> {
-    const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
-    return message?.mid === mid ? message : undefined;
+  async #page(op: string, conversation: Conversation, fields: object): Promise<HistoryPage> {
+    const { messages = [], more = false } = await this.request(op, { ...toTarget(conversation), ...fields });
+    const page = messages.map((item) => toHistoryMessage(item, this.account));
+    return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
   }
 
   async #put(conversation: Conversation, blob: Blob, options: UploadOptions): Promise<Attachment> {
@@ -326,7 +306,7 @@ export class Messenger extends Session {
     if (!deviceId) throw new TypeError("the option encryption needs device.id, a stable ID of this device");
     const host = {
       account: () => this.account,
-      request: (op: string, fields?: object) => this.#request(op, fields),
+      request: (op: string, fields?: object) => this.request(op, fields),
       listedAsEncrypted: (conversation: Conversation) =>
         isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
       timeoutMs: this.timeoutMs,
@@ -351,7 +331,8 @@ export class Messenger extends Session {
     return this.submit(to, { odType, content, mid });
   }
 
-  async #request(op: string, fields: object = {}): Promise<Response> {
+  /** Sends a request of command 98. */
+  protected async request(op: string, fields: object = {}): Promise<Response> {
     requireIntegers(fields);
     const payload = { id: ++this.#lastRequestId, op, ...fields };
     const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
@@ -359,7 +340,7 @@ export class Messenger extends Session {
   }
 
   async #access(op: string, fields: object): Promise<Attachment & { url: string; expiresAt: number }> {
-    const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
+    const { path, expiresAt, ...attachment } = required((await this.request(op, fields)).attachment, "attachment");
     return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
   }
 
@@ -382,9 +363,4 @@ function requireIntegers(fields: object): void {
       throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
     }
   }
-}
-
-function required<Value>(value: Value | undefined, name: string): Value {
-  if (value === undefined) throw new TimError("unsupported", `the server's response has no ${name}`);
-  return value;
 }

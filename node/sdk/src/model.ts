@@ -52,6 +52,10 @@ export interface Content {
   replyTo?: number;
   /** The result of `upload`. */
   attachment?: { id: string };
+  /** The IDs of at most 50 accounts, or all members. The server sees them also in an encrypted conversation. */
+  mentions?: string[] | "everyone";
+  /** Set if the sender has copied the message from another conversation. */
+  forwarded?: boolean;
 }
 
 /** A message, edit or reaction on its way out. `mid` is its target, and `id` the one that the application has chosen. */
@@ -79,6 +83,16 @@ export interface Message extends Content, Protection {
   timestampNs: string;
   /** 1 for a chat message, 5 for a transient one, 31 to 127 for an application-defined one. */
   odType: number;
+  /** Set if the writer of this streamed message stopped before it had finished. */
+  incomplete?: boolean;
+}
+
+/** A streamed message that is not stored yet. The `message` event with the same `from` and `id` replaces it. */
+export interface GrowingMessage extends Pick<Message, "conversation" | "from" | "id"> {
+  /** All of the text so far, or with `hasGap`, the text since the gap. */
+  text: string;
+  /** Whether earlier pieces are missing. */
+  hasGap: boolean;
 }
 
 /** The new content of the message `mid`. Of several edits, the one with the latest timestamp applies. */
@@ -167,6 +181,14 @@ export interface Events {
   typing: { conversation: Conversation; account: string };
   /** A friendship, a room or this account's preferences have changed. */
   changed: { conversation?: Conversation };
+  /** A streamed message has grown. */
+  growing: GrowingMessage;
+  /** A growing message was not stored, or its pieces have stopped arriving. It can still grow again or be stored. */
+  discarded: Pick<GrowingMessage, "conversation" | "from" | "id">;
+  /** The conversation's pinned messages have changed. */
+  pins: { conversation: Conversation };
+  /** An account has changed its profile. */
+  profile: { account: string };
   /** The new value of `client.conversations`. */
   conversations: readonly ConversationSummary[];
   /** A frame of a subscribed virtual room. `from` is the room's owner. */
@@ -193,7 +215,32 @@ const Key = {
   Name: "tim.attachment_name",
   MediaType: "tim.attachment_type",
   Size: "tim.attachment_size",
+  Mentions: "tim.mentions",
+  Forwarded: "tim.forwarded",
+  Incomplete: "tim.incomplete",
 } as const;
+const EVERYONE = "*";
+
+/** Whether another account has mentioned `account` in this message, by its ID or as one of everyone. */
+export const mentionsAccount = ({ from, mentions }: Pick<Message, "from" | "mentions">, account: string): boolean =>
+  from !== account && (mentions === "everyone" || Boolean(mentions?.includes(account)));
+
+/** Returns `extend` with `mentions` and `forwarded`, which it holds in both plain and encrypted messages. */
+export function toExtend({ extend, mentions = [], forwarded }: Content): Content["extend"] {
+  const accounts = mentions === "everyone" ? EVERYONE : mentions.join();
+  if (accounts) extend = { ...extend, [Key.Mentions]: accounts };
+  return forwarded ? { ...extend, [Key.Forwarded]: "1" } : extend;
+}
+
+/** The inverse of `toExtend`. */
+export function fromExtend(keys: Content["extend"] = {}): Pick<Content, "extend" | "mentions" | "forwarded"> {
+  const { [Key.Mentions]: accounts, [Key.Forwarded]: forwarded, ...extend } = keys;
+  return {
+    extend: Object.keys(extend).length > 0 ? extend : undefined,
+    ...(accounts && { mentions: accounts === EVERYONE ? "everyone" : accounts.split(",") }),
+    ...(forwarded === "1" && { forwarded: true }),
+  };
+}
 
 /** Returns an ID for `send`. It has to be unique, not secret, and stays below 2^53. */
 export const newMessageId = (): string => String(1 + Math.floor(Math.random() * 2 ** 52));
@@ -202,7 +249,7 @@ export const asContent = (content: string | Content): Content =>
   typeof content === "string" ? { text: content } : content;
 
 export function toWire({ account, room }: Conversation, odType: number, content: Content = {}): Payload {
-  let { extend } = content;
+  let extend = toExtend(content);
   if (content.replyTo !== undefined) extend = { ...extend, [Key.ReplyTo]: String(content.replyTo) };
   if (content.attachment) extend = { ...extend, [Key.Attachment]: content.attachment.id };
   return {
@@ -231,21 +278,23 @@ export function toMessage(wire: Payload, me: string): Message {
     text: wire.dataString,
     data: wire.dataBinary === undefined ? undefined : fromBase64(wire.dataBinary),
     udtype: wire.udtype,
-    ...fromExtend(wire.extend),
+    ...fromWireExtend(wire.extend),
   };
 }
 
-function fromExtend(keys: Record<string, string> = {}): Pick<Message, "extend" | "replyTo" | "attachment"> {
+function fromWireExtend(keys: Record<string, string> = {}): Partial<Message> {
   const {
     [Key.ReplyTo]: replyTo,
     [Key.Attachment]: id,
     [Key.Name]: name = "",
     [Key.MediaType]: mediaType = "",
     [Key.Size]: size,
+    [Key.Incomplete]: incomplete,
     ...extend
   } = keys;
   return {
-    extend: Object.keys(extend).length > 0 ? extend : undefined,
+    ...fromExtend(extend),
+    ...(incomplete === "1" && { incomplete: true }),
     replyTo: Number(replyTo) || undefined,
     attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
   };

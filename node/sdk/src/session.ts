@@ -2,7 +2,8 @@
 
 import { Connection, type ConnectionOptions, type State } from "./connection.ts";
 import { rejection, TimError } from "./errors.ts";
-import { type Response, toNotification } from "./extension.ts";
+import { fromTarget, type Response, toNotification } from "./extension.ts";
+import { GrowingMessages } from "./growing_messages.ts";
 import { Inbox, identity } from "./inbox.ts";
 import { type Event, type Events, toEvent, toPresence, toStream } from "./model.ts";
 import { Outbox, type Request } from "./outbox.ts";
@@ -28,6 +29,7 @@ export abstract class Session {
     (event) => this.#dispatch(event),
     (error) => this.notify(["error", error]),
   );
+  #growing = new GrowingMessages((event) => this.#inbox.push([{ event }], () => {}));
   protected readonly timeoutMs: number;
   protected readonly outboxSize: number;
   #timer?: ReturnType<typeof setTimeout>;
@@ -115,6 +117,10 @@ export abstract class Session {
     this.#connection.updatePassword(password);
   }
 
+  protected updateCredential(credential: string): void {
+    this.#connection.updateCredential(credential);
+  }
+
   protected call(request: Request): Promise<Payload[]> {
     if (this.state === "closed") return Promise.reject(closed());
     return new Promise((resolve, reject) => {
@@ -143,6 +149,7 @@ export abstract class Session {
   #stateChanged(change: Events["state"]): void {
     clearTimeout(this.#syncTimer);
     if (change.state === "online") this.post(Command.Offline);
+    else this.#growing.discardAll();
     if (change.state === "reconnecting") this.#outbox.disconnected();
     if (change.state === "closed") {
       this.#outbox.close(change.error ?? closed());
@@ -163,7 +170,9 @@ export abstract class Session {
       const deliveries = messages.map((message) => {
         const key = identity(message);
         if (message.fromTid?.node === this.account && this.#outbox.echo(message)) this.#inbox.markSeen(key);
-        return { key, event: toEvent(message, this.account) };
+        const event = toEvent(message, this.account);
+        if (event[0] === "message") this.#growing.stored(event[1]);
+        return { key, event };
       });
       this.#inbox.push(deliveries, confirm);
     } else if (command === Command.Presence || command === Command.OfflineEnd) {
@@ -176,6 +185,7 @@ export abstract class Session {
     } else if (command === Command.Extension && "event" in payload) {
       const event = toNotification(payload as Response);
       if (event) this.#inbox.push([{ event }], confirm);
+      else this.#receiveStreamed(payload as Response);
     } else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
       this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
     } else if (RESPONSES.has(command)) {
@@ -183,6 +193,13 @@ export abstract class Session {
       if (error) this.notify(["error", error]);
     }
     this.#pump();
+  }
+
+  #receiveStreamed({ event }: Response): void {
+    if (!event) return;
+    const name = { conversation: fromTarget(event), from: event.account ?? "", id: String(event.messageId) };
+    if (event.kind === "piece") this.#growing.piece(name, event.offset ?? 0, event.text ?? "");
+    if (event.kind === "discarded") this.#growing.discard(name);
   }
 
   async #dispatch(delivered: Event): Promise<void> {

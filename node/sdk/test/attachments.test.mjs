@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { get, put } from "../dist/attachments.js";
+import { get, put, shortenName } from "../dist/attachments.js";
 
 async function serve(context, handler) {
   const server = createServer(handler);
@@ -34,4 +34,10 @@ test("a rejected upload reports the server's error and releases its reservation"
   });
   await assert.rejects(put(url, new Blob(["x"]), {}, 60_000), { status: 503, timCode: "TIM-P999", temporary: true });
   await deleted;
+});
+
+test("a long name is cut between characters and keeps its extension", () => {
+  for (const name of ["", ".profile", "a.tar.gz", "a".repeat(255)]) assert.equal(shortenName(name), name);
+  assert.equal(shortenName(`${"文".repeat(90)}.pdf`), `${"文".repeat(83)}.pdf`);
+  assert.equal(shortenName(`a.${"😀".repeat(90)}`), `a.${"😀".repeat(63)}`);
 });

@@ -1,5 +1,12 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
+const NAME_BYTES_MAX = 255;
+export function shortenName(name) {
+const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
+const [stem, encoder] = [name.slice(0, name.length - extension.length), new TextEncoder()];
+const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
+return stem.slice(0, read) + extension;
+}
 export async function put(url, blob, options, stallMs) {
 try {
 await transfer(options.signal, stallMs, async (signal, progressed) => {

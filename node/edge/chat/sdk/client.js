@@ -1,10 +1,14 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
 import { exportLines } from "./export.js";
-import { Messenger } from "./messenger.js";
-import { asContent, OdType, toMessage, toWire, } from "./model.js";
+import { required, toHistoryMessage, toTarget } from "./extension.js";
+import { forwardedContent } from "./forward.js";
+import { Management } from "./management.js";
+import { collect, MessageWriter } from "./message_writer.js";
+import { asContent, newMessageId, OdType, toMessage, toWire, } from "./model.js";
 import { isNetworkId, parseAddress } from "./network.js";
 import { CHANGE_PASSWORD } from "./outbox.js";
+import { checkSearch, searchPage, startSearch, } from "./search.js";
 import { Command, toBase64 } from "./wire.js";
 const Business = {
 Friends: 1,
@@ -28,7 +32,7 @@ Banned: 20,
 };
 const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 };
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 };
-export class Client extends Messenger {
+export class Client extends Management {
 #subscriptions = new Set();
 constructor(options) {
 super(options);
@@ -39,6 +43,48 @@ if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(
 throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
 }
 return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
+}
+async startMessage(to, { replyTo, mentions, extend } = {}) {
+const [id, content] = [newMessageId(), { replyTo, mentions, extend }];
+if (await this.isEncrypted(to)) {
+return new MessageWriter(id, collect(async (text) => (await this.send(to, { ...content, text }, { id })).mid));
+}
+const messageId = Number(id);
+await this.request("startMessage", {
+...toTarget(to),
+messageId,
+extend: toWire(to, OdType.Message, content).extend,
+});
+return new MessageWriter(id, {
+append: (offset, text) => this.request("appendMessage", { messageId, offset, text }),
+finish: async (offset) => required((await this.request("finishMessage", { messageId, offset })).mid, "mid"),
+});
+}
+async streamMessage(to, pieces, options) {
+const writer = await this.startMessage(to, options);
+for await (const piece of pieces)
+await writer.write(piece);
+return writer.finish();
+}
+async forward(from, mid, to, options) {
+const { peer: toPeer, room: toRoom } = toTarget(to);
+const copy = async () => {
+const { attachment } = await this.request("copyAttachment", { ...toTarget(from), mid, toPeer, toRoom });
+return required(attachment, "attachment").id;
+};
+return this.send(to, await forwardedContent(this, { ...options, from, mid, to }, copy));
+}
+async search(text, { conversation, cursor, limit = 50 } = {}) {
+checkSearch(text, limit);
+const host = {
+server: (token) => this.#searchServer({ ...(conversation && toTarget(conversation)), text, token, limit }),
+history: (of, before) => this.historyPage(of, { before, limit: 100 }).catch((error) => {
+if (conversation || error.kind !== "rejected" || error.temporary)
+throw error;
+return { messages: [], more: false };
+}),
+};
+return searchPage(host, text, cursor ?? (await this.#startSearch(conversation)), limit);
 }
 sendTransient(to, content) {
 return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));
@@ -182,6 +228,23 @@ this.#subscriptions.delete(room);
 }
 pushStream(room, data, dtype = 0) {
 return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
+}
+async #startSearch(conversation) {
+if (conversation)
+return startSearch([(await this.isEncrypted(conversation)) ? { conversation } : {}]);
+if (!this.e2ee)
+return startSearch([{}]);
+await this.syncConversations();
+return startSearch([{}, ...this.conversations.filter(({ encrypted, invited }) => encrypted && !invited)]);
+}
+async #searchServer(fields) {
+const { messages: items = [], more = false, token } = await this.request("search", fields);
+const messages = [];
+for (const item of items) {
+const found = toHistoryMessage(item, this.account);
+messages.push(...((await this.e2ee?.messages.decryptPage(found.conversation, [found])) ?? [found]));
+}
+return { messages: messages.filter(({ unreadable }) => !unreadable), more, token };
 }
 #resubscribe() {
 for (const room of this.#subscriptions) {

@@ -33,6 +33,9 @@ this.#failover = new Failover([options.url].flat());
 this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
 if (!this.#WebSocket)
 throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+if ("credential" in options.credentials && !options.device?.id) {
+throw new TypeError("a device credential needs device.id, the ID of the device that created it");
+}
 }
 get url() {
 return this.#failover.url;
@@ -42,6 +45,10 @@ const { credentials } = this.#options;
 if (credentials.password === undefined)
 return;
 this.#options = { ...this.#options, credentials: { ...credentials, password } };
+}
+updateCredential(credential) {
+if ("credential" in this.#options.credentials)
+this.#options = { ...this.#options, credentials: { credential } };
 }
 skipBackoff() {
 if (this.#isInBackoff && this.state === "reconnecting")
@@ -96,6 +103,9 @@ async #login() {
 const { credentials, device: { id, resource, termtyp } = {}, extensions } = this.#options;
 const { name, password: pwd, domain } = credentials;
 const keys = { "tim.extensions": extensions ? "1" : undefined, "tim.device": id };
+if ("credential" in credentials) {
+return { resource, termtyp, extend: { ...keys, "tim.credential": credentials.credential } };
+}
 const login = { name, pwd, domain, resource, termtyp, extend: extensions || id !== undefined ? keys : undefined };
 if (!("token" in credentials))
 return login;

@@ -1,6 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { toSummary } from "./extension.js";
-import { conversationId } from "./model.js";
+import { conversationId, mentionsAccount } from "./model.js";
 const UNREAD_MAX = 100;
 const PREDICTIONS_MAX = 1000;
 export class ConversationList {
@@ -93,11 +93,12 @@ if (preview.mid <= (summary.preview?.mid ?? 0))
 return undefined;
 const isUnread = preview.from !== me && preview.mid > summary.readMid;
 const unread = isUnread ? Math.min(summary.unread + 1, UNREAD_MAX) : 0;
-return { preview, unread, timestamp: Math.max(summary.timestamp, preview.timestamp) };
+const mentions = isUnread ? Math.min(summary.mentions + Number(mentionsAccount(message, me)), unread) : 0;
+return { preview, unread, mentions, timestamp: Math.max(summary.timestamp, preview.timestamp) };
 };
 }
 export function afterOwnRead(mid) {
-return ({ readMid, preview, unread }) => mid > readMid ? { readMid: mid, unread: mid >= (preview?.mid ?? 0) ? 0 : unread } : undefined;
+return ({ readMid, preview }) => mid > readMid ? { readMid: mid, ...(mid >= (preview?.mid ?? 0) && { unread: 0, mentions: 0 }) } : undefined;
 }
 export function afterPeerRead(mid) {
 return ({ peerReadMid }) => (mid > peerReadMid ? { peerReadMid: mid } : undefined);

@@ -1,11 +1,11 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
 import { toTarget } from "./extension.js";
-import { conversationId, OdType, } from "./model.js";
+import { conversationId, fromExtend, OdType, toExtend, } from "./model.js";
 import { isNetworkId } from "./network.js";
 import { fromBase64, toBase64 } from "./wire.js";
 const PLACEHOLDER = "[Encrypted message]";
-const KEY_EPOCH = "e2";
+export const KEY_EPOCH = "e2";
 const ENCRYPTION_REQUIRED = "TIM-P117";
 const STALE_KEY_EPOCH = "TIM-P118";
 const ATTEMPTS_MAX = 8;
@@ -28,12 +28,12 @@ markEncrypted(conversation) {
 this.#encrypted.add(conversationId(conversation));
 }
 async isEncrypted(conversation) {
-if (isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation)))
+if (this.#isMarked(conversation))
 return true;
 const chat = toTarget(conversation);
 const listed = this.#host.account() ? this.#host.listedAsEncrypted(conversation) : undefined;
 const isReported = listed ?? (await this.#host.request("conversationKeys", chat)).epoch !== undefined;
-const isPinned = (await this.#keys.exist()) && (await this.#keys.run("knownEncrypted", { chat }));
+const isPinned = await this.#isPinned(conversation);
 if (!isReported && !isPinned)
 return false;
 this.markEncrypted(conversation);
@@ -54,13 +54,19 @@ throw error;
 this.markEncrypted(to);
 }
 }
-const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
-return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
+const { replyTo, attachment, mentions, forwarded } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
+const whole = { ...content, replyTo, attachment, mentions, forwarded };
+return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit);
 });
 }
 async decryptEvent(event) {
 const [name, body] = event;
+if (name === "growing") {
+return this.#isMarked(body.conversation) || (await this.#isPinned(body.conversation)) ? undefined : event;
+}
 if (name === "reaction") {
+if (!body.text && !body.data)
+return event;
 const { conversation, account, mid } = body;
 const [result] = await this.#decrypt(conversation, [{ sender: account, mid, kind: "reaction", body }], true);
 return result?.unreadable ? undefined : [name, { ...body, ...result, text: result?.text ?? "" }];
@@ -89,6 +95,12 @@ const reactions = message.reactions?.map((body) => ({ ...body, ...byBody.get(bod
 return { ...message, ...byBody.get(message), ...(reactions && { reactions }) };
 });
 }
+#isMarked(conversation) {
+return isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation));
+}
+async #isPinned(conversation) {
+return (await this.#keys.exist()) && this.#keys.run("knownEncrypted", { chat: toTarget(conversation) });
+}
 async #decrypt(conversation, items, live) {
 const incoming = items.map(({ body: { text, data, extend }, ...rest }) => {
 const epoch = extend?.[KEY_EPOCH];
@@ -104,13 +116,14 @@ return items.map(({ body }, index) => toBody(body, results[index] ?? NOT_READY))
 }
 async #sendEncrypted(to, { odType, content, mid, id }, submit) {
 const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
-const attachment = odType === OdType.Edit ? undefined : content.attachment;
+const { attachment, mentions: mentioned } = odType === OdType.Edit ? {} : content;
+const mentions = isNetworkId(this.#host.account()) ? undefined : mentioned;
 const fields = { chat, content: plaintext, messageId: id };
 for (let attempt = 1;; attempt++) {
 const { data, epoch, excluded } = await this.#keys.run("encrypt", fields);
 try {
 const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
-const echo = await submit({ ...frame, udtype: content.udtype, attachment });
+const echo = await submit({ ...frame, udtype: content.udtype, attachment, mentions });
 if (odType === OdType.Message)
 await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => { });
 const decrypted = { result: "content", content: plaintext, verified: true, retired: false };
@@ -150,7 +163,8 @@ if (odType >= APPLICATION_TYPE_MIN)
 return "application";
 return { [OdType.Message]: "message", [OdType.Edit]: "edit", [OdType.Reaction]: "reaction" }[odType];
 }
-function toPlaintext(odType, { text, data, extend, replyTo, attachment }, target) {
+function toPlaintext(odType, content, target) {
+const [{ text, data, replyTo, attachment }, extend] = [content, toExtend(content)];
 if (attachment && !("key" in attachment)) {
 const message = "the attachment was uploaded without encryption; upload it again and send a new message";
 throw new TimError("encryption", message, { reason: "plainAttachment" });
@@ -161,15 +175,17 @@ return { kind: kindOf(odType), target, text, data: data && toBase64(data), exten
 function toBody(frame, { decrypted, explanation = "" }) {
 if (decrypted.result === "plain")
 return frame;
+const unmarked = { mentions: undefined, forwarded: undefined, incomplete: undefined };
 const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
 if (decrypted.result === "unreadable") {
-return { ...empty, unreadable: { reason: decrypted.reason, explanation } };
+return { ...empty, ...unmarked, unreadable: { reason: decrypted.reason, explanation } };
 }
 const { content, verified, retired } = decrypted;
 return {
 text: content.text || undefined,
 data: content.data ? fromBase64(content.data) : undefined,
-extend: Object.keys(content.extend ?? {}).length > 0 ? content.extend : undefined,
+...unmarked,
+...fromExtend(content.extend),
 replyTo: content.replyTo,
 attachment: content.attachment ? { ...content.attachment, id: frame.attachment?.id ?? "" } : undefined,
 encrypted: { verified, retired },

@@ -1,8 +1,9 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { TimError } from "./errors.js";
 import { toMessage } from "./model.js";
 import { fromBase64, toMillis } from "./wire.js";
 export const toTarget = ({ account, room }) => account === undefined ? { room } : { peer: account };
-const fromTarget = ({ peer = "", room }) => (room === undefined ? { account: peer } : { room });
+export const fromTarget = ({ peer = "", room }) => room === undefined ? { account: peer } : { room };
 export function toSummary(wire, me) {
 return {
 key: wire.key,
@@ -10,6 +11,8 @@ conversation: fromTarget(wire),
 timestamp: toMillis(wire.timestamp),
 preview: wire.preview && toMessage(wire.preview, me),
 unread: wire.unread ?? 0,
+mentions: wire.mentions ?? 0,
+clearedMid: wire.clearedMid ?? 0,
 readMid: wire.readMid ?? 0,
 peerReadMid: wire.peerReadMid ?? 0,
 pinned: wire.pinned ?? false,
@@ -21,6 +24,9 @@ members: wire.members,
 moderator: wire.moderator ?? false,
 closed: wire.closed ?? false,
 historyHidden: wire.historyHidden ?? false,
+announcement: wire.announcement ?? false,
+invited: wire.invited ?? false,
+invitedBy: wire.invitedBy,
 mutedUntil: wire.mutedUntil ? toMillis(wire.mutedUntil) : undefined,
 };
 }
@@ -53,7 +59,16 @@ case "read":
 return ["read", { conversation, account, mid }];
 case "typing":
 return ["typing", { conversation, account }];
+case "pins":
+return ["pins", { conversation }];
+case "profile":
+return ["profile", { account }];
 default:
 return undefined;
 }
+}
+export function required(value, name) {
+if (value === undefined)
+throw new TimError("unsupported", `the server's response has no ${name}`);
+return value;
 }

@@ -3,5 +3,5 @@ export { Client } from "./client.js";
 export { indexedDbStore } from "./device_store.js";
 export { Code, TimError } from "./errors.js";
 export { register, requestToken } from "./http.js";
-export { conversationId, newMessageId, } from "./model.js";
+export { conversationId, mentionsAccount, newMessageId, } from "./model.js";
 export { isNetworkId, parseAddress, } from "./network.js";

@@ -1,11 +1,11 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-import { get, put, rangeOf } from "./attachments.js";
+import { get, put, rangeOf, shortenName } from "./attachments.js";
 import { DeviceKeys } from "./device_keys.js";
 import { decryptFile, encryptFile } from "./encrypted_files.js";
 import { EncryptedMessages } from "./encrypted_messages.js";
 import { Encryption } from "./encryption.js";
 import { TimError } from "./errors.js";
-import { toHistoryMessage, toSummary, toTarget, } from "./extension.js";
+import { required, toHistoryMessage, toSummary, toTarget, } from "./extension.js";
 import { httpUrl } from "./http.js";
 import { asContent, conversationId, newMessageId, OdType, toEdit, toMessage, toReactionChange, toWire, } from "./model.js";
 import { Network } from "./network.js";
@@ -27,7 +27,7 @@ const extensions = Boolean(options.extensions || sync || encryption);
 super({ ...options, extensions });
 this.#hasExtensions = extensions;
 this.#synchronizer = new Synchronizer({
-fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
+fetch: (token) => this.request("conversations", { token, limit: PAGE_SIZE }),
 changed: (items) => this.notify(["conversations", items]),
 failed: (error) => this.notify(["error", error]),
 }, typeof sync === "object" ? sync : undefined);
@@ -60,18 +60,37 @@ exportConversations() {
 return this.#synchronizer.list.save();
 }
 async conversationPage({ token, limit } = {}) {
-const page = await this.#request("conversations", { token, limit });
+const page = await this.request("conversations", { token, limit });
 const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
 return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
 }
-async historyPage(conversation, { before, limit } = {}) {
-const { messages = [], more = false } = await this.#request("history", {
-...toTarget(conversation),
-mid: before,
-limit,
-});
-const page = messages.map((item) => toHistoryMessage(item, this.account));
-return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
+async historyPage(conversation, { before, after, limit } = {}) {
+return this.#page("history", conversation, { mid: before, after, limit });
+}
+async fetchMessage(conversation, mid) {
+const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+return message?.mid === mid ? message : undefined;
+}
+async pinMessage(conversation, mid, pinned = true) {
+await this.request("pinMessage", { ...toTarget(conversation), mid, pinned });
+}
+async pins(conversation) {
+const pinned = [];
+for (;;) {
+const { messages, more } = await this.#page("pins", conversation, { mid: pinned.at(-1)?.mid });
+pinned.push(...messages);
+if (!more || messages.length === 0)
+return pinned;
+}
+}
+async hide(conversation, mid) {
+await this.request("hide", { ...toTarget(conversation), mid });
+}
+async clearHistory(conversation, mid) {
+const target = toTarget(conversation);
+mid ??= (await this.request("history", { ...target, limit: 1 })).messages?.[0]?.message.mid;
+if (mid !== undefined)
+await this.request("clearHistory", { ...target, mid });
 }
 async edit(conversation, mid, content) {
 const { text, data, extend } = asContent(content);
@@ -84,21 +103,21 @@ async react(conversation, mid, text) {
 return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
 }
 async markRead(conversation, mid) {
-await this.#request("read", { ...toTarget(conversation), mid });
+await this.request("read", { ...toTarget(conversation), mid });
 this.#synchronizer.read(conversation, this.account, mid, this.account);
 }
 async receipts(conversation) {
 const positions = new Map();
 let page = {};
 do {
-page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
+page = await this.request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
 for (const { account, mid } of page.receipts ?? [])
 positions.set(account, mid);
 } while (page.more);
 return positions;
 }
 async setPreferences(conversation, { pinned, muted }) {
-await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
+await this.request("preferences", { ...toTarget(conversation), pinned, muted });
 this.#synchronizer.predict(conversation, (summary) => ({
 pinned: pinned ?? summary.pinned,
 muted: muted ?? summary.muted,
@@ -113,41 +132,11 @@ return true;
 this.#lastTyping = { id, at };
 return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
 }
-async muteMember(room, account, seconds) {
-await this.#request("muteMember", { room, account, seconds });
-}
-async configureRoom(room, { closed, historyHidden }) {
-await this.#request("configureRoom", { room, closed, historyHidden });
-}
-async devices() {
-const { devices = [] } = await this.#request("devices");
-return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
-}
-async removeDevice(device) {
-await this.#request("removeDevice", { device });
-}
-async limits() {
-return required((await this.#request("info")).limits, "limits");
-}
-async pushInfo() {
-return (await this.#request("info")).push ?? { providers: [] };
-}
-async registerPush(provider, address) {
-await this.#request("registerPush", { provider, address });
-}
-async unregisterPush() {
-await this.#request("unregisterPush");
-}
-async deleteAccount(password, name) {
-await this.#request("deleteAccount", { password, name });
-this.close();
-if (await this.e2ee?.keys.exist())
-await this.e2ee?.keys.delete();
-}
 async upload(conversation, file, options = {}) {
 options.signal?.throwIfAborted();
 const blob = file instanceof Uint8Array ? new Blob([file]) : file;
-const { name = blob.name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+const { mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+const name = shortenName(options.name ?? (blob.name || "file"));
 if (!(await this.isEncrypted(conversation)))
 return this.#put(conversation, blob, { ...options, name, mediaType });
 const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
@@ -158,7 +147,7 @@ downloadUrl(conversation, mid) {
 return this.#access("download", { ...toTarget(conversation), mid });
 }
 async download(conversation, mid, options = {}) {
-const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
+const message = (await this.isEncrypted(conversation)) ? await this.fetchMessage(conversation, mid) : undefined;
 if (message?.unreadable)
 throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
 const { url, size } = await this.downloadUrl(conversation, mid);
@@ -176,18 +165,23 @@ const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessage
 const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
 return toMessage(echo, this.account);
 };
-const original = () => this.#message(to, mid ?? 0);
+const original = () => this.fetchMessage(to, mid ?? 0);
 const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
 this.#synchronizer.message(message, this.account);
 return message;
 }
 async complete(event) {
+if (event[0] === "edited" || event[0] === "reaction") {
+const { conversation, mid } = event[1];
+if (mid <= (this.#synchronizer.list.get(conversation)?.clearedMid ?? 0))
+return undefined;
+}
 if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
 return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
 }
 const { conversation, mid } = event[1];
 try {
-const message = await this.#message(conversation, mid);
+const message = await this.fetchMessage(conversation, mid);
 if (!message)
 return undefined;
 const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
@@ -199,9 +193,10 @@ return undefined;
 throw error;
 }
 }
-async #message(conversation, mid) {
-const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
-return message?.mid === mid ? message : undefined;
+async #page(op, conversation, fields) {
+const { messages = [], more = false } = await this.request(op, { ...toTarget(conversation), ...fields });
+const page = messages.map((item) => toHistoryMessage(item, this.account));
+return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
 }
 async #put(conversation, blob, options) {
 const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
@@ -214,7 +209,7 @@ if (!deviceId)
 throw new TypeError("the option encryption needs device.id, a stable ID of this device");
 const host = {
 account: () => this.account,
-request: (op, fields) => this.#request(op, fields),
+request: (op, fields) => this.request(op, fields),
 listedAsEncrypted: (conversation) => isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
 timeoutMs: this.timeoutMs,
 outboxSize: this.outboxSize,
@@ -240,14 +235,14 @@ throw new TimError("unsupported", "edits and reactions need the option extension
 requireIntegers({ mid });
 return this.submit(to, { odType, content, mid });
 }
-async #request(op, fields = {}) {
+async request(op, fields = {}) {
 requireIntegers(fields);
 const payload = { id: ++this.#lastRequestId, op, ...fields };
 const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
 return response;
 }
 async #access(op, fields) {
-const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
+const { path, expiresAt, ...attachment } = required((await this.request(op, fields)).attachment, "attachment");
 return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
 }
 #syncOnEvents(synchronizer) {
@@ -266,9 +261,4 @@ if (typeof value === "number" && !(Number.isInteger(value) && value >= 0 && valu
 throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
 }
 }
-}
-function required(value, name) {
-if (value === undefined)
-throw new TimError("unsupported", `the server's response has no ${name}`);
-return value;
 }

@@ -20,11 +20,30 @@ Attachment: "tim.attachment",
 Name: "tim.attachment_name",
 MediaType: "tim.attachment_type",
 Size: "tim.attachment_size",
+Mentions: "tim.mentions",
+Forwarded: "tim.forwarded",
+Incomplete: "tim.incomplete",
 };
+const EVERYONE = "*";
+export const mentionsAccount = ({ from, mentions }, account) => from !== account && (mentions === "everyone" || Boolean(mentions?.includes(account)));
+export function toExtend({ extend, mentions = [], forwarded }) {
+const accounts = mentions === "everyone" ? EVERYONE : mentions.join();
+if (accounts)
+extend = { ...extend, [Key.Mentions]: accounts };
+return forwarded ? { ...extend, [Key.Forwarded]: "1" } : extend;
+}
+export function fromExtend(keys = {}) {
+const { [Key.Mentions]: accounts, [Key.Forwarded]: forwarded, ...extend } = keys;
+return {
+extend: Object.keys(extend).length > 0 ? extend : undefined,
+...(accounts && { mentions: accounts === EVERYONE ? "everyone" : accounts.split(",") }),
+...(forwarded === "1" && { forwarded: true }),
+};
+}
 export const newMessageId = () => String(1 + Math.floor(Math.random() * 2 ** 52));
 export const asContent = (content) => typeof content === "string" ? { text: content } : content;
 export function toWire({ account, room }, odType, content = {}) {
-let { extend } = content;
+let extend = toExtend(content);
 if (content.replyTo !== undefined)
 extend = { ...extend, [Key.ReplyTo]: String(content.replyTo) };
 if (content.attachment)
@@ -54,13 +73,14 @@ odType: wire.odType ?? 0,
 text: wire.dataString,
 data: wire.dataBinary === undefined ? undefined : fromBase64(wire.dataBinary),
 udtype: wire.udtype,
-...fromExtend(wire.extend),
+...fromWireExtend(wire.extend),
 };
 }
-function fromExtend(keys = {}) {
-const { [Key.ReplyTo]: replyTo, [Key.Attachment]: id, [Key.Name]: name = "", [Key.MediaType]: mediaType = "", [Key.Size]: size, ...extend } = keys;
+function fromWireExtend(keys = {}) {
+const { [Key.ReplyTo]: replyTo, [Key.Attachment]: id, [Key.Name]: name = "", [Key.MediaType]: mediaType = "", [Key.Size]: size, [Key.Incomplete]: incomplete, ...extend } = keys;
 return {
-extend: Object.keys(extend).length > 0 ? extend : undefined,
+...fromExtend(extend),
+...(incomplete === "1" && { incomplete: true }),
 replyTo: Number(replyTo) || undefined,
 attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
 };

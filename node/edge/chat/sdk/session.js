@@ -1,7 +1,8 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { Connection } from "./connection.js";
 import { rejection, TimError } from "./errors.js";
-import { toNotification } from "./extension.js";
+import { fromTarget, toNotification } from "./extension.js";
+import { GrowingMessages } from "./growing_messages.js";
 import { Inbox, identity } from "./inbox.js";
 import { toEvent, toPresence, toStream } from "./model.js";
 import { Outbox } from "./outbox.js";
@@ -13,6 +14,7 @@ export class Session {
 #connection;
 #outbox;
 #inbox = new Inbox((event) => this.#dispatch(event), (error) => this.notify(["error", error]));
+#growing = new GrowingMessages((event) => this.#inbox.push([{ event }], () => { }));
 timeoutMs;
 outboxSize;
 #timer;
@@ -82,6 +84,9 @@ this.#connection.skipBackoff();
 updatePassword(password) {
 this.#connection.updatePassword(password);
 }
+updateCredential(credential) {
+this.#connection.updateCredential(credential);
+}
 call(request) {
 if (this.state === "closed")
 return Promise.reject(closed());
@@ -111,6 +116,8 @@ this.#timer = setTimeout(() => this.#pump(), wakeAt - now);
 clearTimeout(this.#syncTimer);
 if (change.state === "online")
 this.post(Command.Offline);
+else
+this.#growing.discardAll();
 if (change.state === "reconnecting")
 this.#outbox.disconnected();
 if (change.state === "closed") {
@@ -130,7 +137,10 @@ const deliveries = messages.map((message) => {
 const key = identity(message);
 if (message.fromTid?.node === this.account && this.#outbox.echo(message))
 this.#inbox.markSeen(key);
-return { key, event: toEvent(message, this.account) };
+const event = toEvent(message, this.account);
+if (event[0] === "message")
+this.#growing.stored(event[1]);
+return { key, event };
 });
 this.#inbox.push(deliveries, confirm);
 }
@@ -144,6 +154,8 @@ else if (command === Command.Extension && "event" in payload) {
 const event = toNotification(payload);
 if (event)
 this.#inbox.push([{ event }], confirm);
+else
+this.#receiveStreamed(payload);
 }
 else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
 this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
@@ -154,6 +166,15 @@ if (error)
 this.notify(["error", error]);
 }
 this.#pump();
+}
+#receiveStreamed({ event }) {
+if (!event)
+return;
+const name = { conversation: fromTarget(event), from: event.account ?? "", id: String(event.messageId) };
+if (event.kind === "piece")
+this.#growing.piece(name, event.offset ?? 0, event.text ?? "");
+if (event.kind === "discarded")
+this.#growing.discard(name);
 }
 async #dispatch(delivered) {
 const event = await this.complete(delivered);

@@ -1,0 +1,75 @@
+// Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { Code, TimError } from "./errors.js";
+import { required } from "./extension.js";
+import { Messenger } from "./messenger.js";
+import { toMillis } from "./wire.js";
+export class Management extends Messenger {
+async muteMember(room, account, seconds) {
+await this.request("muteMember", { room, account, seconds });
+}
+async configureRoom(room, { closed, historyHidden, announcement }) {
+await this.request("configureRoom", { room, closed, historyHidden, announcement });
+}
+async removeReaction(room, mid, account) {
+await this.request("removeReaction", { room, mid, account });
+}
+async acceptInvitation(room) {
+await this.request("acceptInvitation", { room });
+}
+async declineInvitation(room) {
+await this.request("declineInvitation", { room });
+}
+async createLink(room, seconds) {
+return this.#issue("createLink", { room, seconds });
+}
+async revokeLinks(room) {
+await this.request("revokeLinks", { room });
+}
+async joinByLink(token) {
+return required((await this.request("joinByLink", { token })).room, "room");
+}
+async findAccount(name, domain) {
+try {
+return (await this.request("findAccount", { name, domain })).account;
+}
+catch (error) {
+if (error instanceof TimError && error.code === Code.NotFound)
+return undefined;
+throw error;
+}
+}
+async createDeviceCredential() {
+const { token: credential, expiresAt } = await this.#issue("deviceCredential");
+this.updateCredential(credential);
+return { credential, expiresAt };
+}
+async devices() {
+const { devices = [] } = await this.request("devices");
+return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
+}
+async removeDevice(device) {
+await this.request("removeDevice", { device });
+}
+async limits() {
+return required((await this.request("info")).limits, "limits");
+}
+async pushInfo() {
+return (await this.request("info")).push ?? { providers: [] };
+}
+async registerPush(provider, address) {
+await this.request("registerPush", { provider, address });
+}
+async unregisterPush() {
+await this.request("unregisterPush");
+}
+async deleteAccount(password, name) {
+await this.request("deleteAccount", { password, name });
+this.close();
+if (await this.e2ee?.keys.exist())
+await this.e2ee?.keys.delete();
+}
+async #issue(op, fields) {
+const { token, expiresAt } = await this.request(op, fields);
+return { token: required(token, "token"), expiresAt: toMillis(required(expiresAt, "expiresAt")) };
+}
+}

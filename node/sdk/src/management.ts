@@ -1,0 +1,113 @@
+// The messenger extension's requests about rooms, devices and the account.
+
+import { Code, TimError } from "./errors.ts";
+import { type Device, type Limits, type PushInfo, required } from "./extension.ts";
+import { Messenger } from "./messenger.ts";
+import { toMillis } from "./wire.ts";
+
+export class Management extends Messenger {
+  /** Stops a member from sending to a room that this account leads. 0 seconds ends the mute. */
+  async muteMember(room: string, account: string, seconds: number): Promise<void> {
+    await this.request("muteMember", { room, account, seconds });
+  }
+
+  /** Omitted fields keep their values. */
+  async configureRoom(
+    room: string,
+    { closed, historyHidden, announcement }: { closed?: boolean; historyHidden?: boolean; announcement?: boolean },
+  ): Promise<void> {
+    await this.request("configureRoom", { room, closed, historyHidden, announcement });
+  }
+
+  /** Removes the reaction of a member of lower rank, in a room that this account leads. */
+  async removeReaction(room: string, mid: number, account: string): Promise<void> {
+    await this.request("removeReaction", { room, mid, account });
+  }
+
+  /** Joins a room that the conversation list shows as `invited`. */
+  async acceptInvitation(room: string): Promise<void> {
+    await this.request("acceptInvitation", { room });
+  }
+
+  async declineInvitation(room: string): Promise<void> {
+    await this.request("declineInvitation", { room });
+  }
+
+  /** Returns a token that admits its holders to a plain room that this account leads, for up to 30 days. */
+  async createLink(room: string, seconds: number): Promise<{ token: string; expiresAt: number }> {
+    return this.#issue("createLink", { room, seconds });
+  }
+
+  /** Invalidates all earlier links to the room. */
+  async revokeLinks(room: string): Promise<void> {
+    await this.request("revokeLinks", { room });
+  }
+
+  /** Returns the room. */
+  async joinByLink(token: string): Promise<string> {
+    return required((await this.request("joinByLink", { token })).room, "room");
+  }
+
+  /** Returns the ID of the account with exactly this login name. `domain` defaults to this account's. */
+  async findAccount(name: string, domain?: string): Promise<string | undefined> {
+    try {
+      return (await this.request("findAccount", { name, domain })).account;
+    } catch (error) {
+      if (error instanceof TimError && error.code === Code.NotFound) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Returns a secret with which this device logs in until it expires or the device is removed. It replaces the device's
+   * previous one. The session needs `device.id`, and must have logged in with the password or just have changed it.
+   */
+  async createDeviceCredential(): Promise<{ credential: string; expiresAt: number }> {
+    const { token: credential, expiresAt } = await this.#issue("deviceCredential");
+    this.updateCredential(credential);
+    return { credential, expiresAt };
+  }
+
+  /** Returns this account's devices that have logged in with an ID. */
+  async devices(): Promise<Device[]> {
+    const { devices = [] } = await this.request("devices");
+    return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
+  }
+
+  /** Deletes a device and ends its session. */
+  async removeDevice(device: string): Promise<void> {
+    await this.request("removeDevice", { device });
+  }
+
+  async limits(): Promise<Limits> {
+    return required((await this.request("info")).limits, "limits");
+  }
+
+  async pushInfo(): Promise<PushInfo> {
+    return (await this.request("info")).push ?? { providers: [] };
+  }
+
+  /** Has the server wake this device for new messages. Call it after each login: a registration lasts 60 days. */
+  async registerPush(provider: PushInfo["providers"][number], address: string): Promise<void> {
+    await this.request("registerPush", { provider, address });
+  }
+
+  async unregisterPush(): Promise<void> {
+    await this.request("unregisterPush");
+  }
+
+  /**
+   * Deletes the account, its sent messages and this device's keys, and closes the client. A server with an external
+   * user database also needs the login `name`.
+   */
+  async deleteAccount(password: string, name?: string): Promise<void> {
+    await this.request("deleteAccount", { password, name });
+    this.close();
+    if (await this.e2ee?.keys.exist()) await this.e2ee?.keys.delete();
+  }
+
+  async #issue(op: string, fields?: object): Promise<{ token: string; expiresAt: number }> {
+    const { token, expiresAt } = await this.request(op, fields);
+    return { token: required(token, "token"), expiresAt: toMillis(required(expiresAt, "expiresAt")) };
+  }
+}
