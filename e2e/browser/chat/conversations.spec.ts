@@ -17,6 +17,7 @@ import {
   register,
   reload,
   say,
+  sendFiles,
   setStatus,
   toggle,
   watch,
@@ -121,7 +122,7 @@ test.describe("with attachments", () => {
     const [alice, bob] = await friends(open);
     const picture = await alice.page.screenshot({ clip: { x: 0, y: 0, width: 64, height: 48 } });
     const script = Buffer.from('<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>');
-    await alice.at("[type=file]").setInputFiles([
+    await sendFiles(alice, [
       { name: "corner.png", mimeType: "image/png", buffer: picture },
       { name: "<b>.svg", mimeType: "image/svg+xml", buffer: script },
       { name: "large.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(4 * 2 ** 20 + 1) },

@@ -10,6 +10,8 @@ async function bothAreReady(tab: Tab): Promise<void> {
   await expect(tab.at(".attach")).toHaveCount(2);
 }
 
+test.use({ clusterOptions: { config: "[rooms]\ninvitations_need_consent = true\n" } });
+
 test("a first visit shows two users, receipts and frames, also across a restart", async ({ open, cluster }) => {
   const tab = await open("chat");
   await bothAreReady(tab);

@@ -16,6 +16,7 @@ import {
   press,
   receives,
   say,
+  sendFiles,
   startNew,
   submit,
   users,
@@ -134,7 +135,7 @@ test.describe("between two browsers", () => {
     await actOn(bob, "secret", "👍");
     await expect(message(alice, "secret").locator(".reactions")).toHaveText("👍 1");
     const picture = await alice.page.screenshot({ clip: { x: 0, y: 0, width: 64, height: 48 } });
-    await alice.at("[type=file]").setInputFiles([
+    await sendFiles(alice, [
       { name: "corner.png", mimeType: "image/png", buffer: picture },
       { name: "list.html", mimeType: "text/html", buffer: Buffer.from("milk") },
     ]);
@@ -144,12 +145,11 @@ test.describe("between two browsers", () => {
 
     // A second tab takes the device over with its keys, and so does the first again.
     const second = await open(LOGIN, { sameProfileAs: alice });
-    await logIn(second, "alice");
     await choose(second, "bob");
     await say(second, "from another tab");
     await receives(bob, "from another tab");
     await second.page.close();
-    await logIn(alice, "alice");
+    await press(alice, "Use here");
     await choose(alice, "bob");
     await alice.shows(".mine .text", "from another tab");
 

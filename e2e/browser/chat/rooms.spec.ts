@@ -85,7 +85,7 @@ test("full_ an owner hides history, deletes messages, mutes, closes, renames and
   await expect(bob.at(".composer")).toBeVisible();
 
   await openDetails(alice);
-  await press(alice, "Rename");
+  await press(alice, "Name and picture");
   await submit(alice, "the crew");
   await bob.shows("#peer", "the crew");
   await manageBob(alice, "Ban", "Ban");

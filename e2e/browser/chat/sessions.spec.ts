@@ -1,6 +1,7 @@
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 import {
+  actOn,
   addressOf,
   choose,
   friends,
@@ -11,8 +12,10 @@ import {
   pick,
   press,
   receives,
+  register,
   reload,
   say,
+  setStatus,
   users,
 } from "./steps.ts";
 
@@ -20,24 +23,88 @@ const warnsBeforeUnload = (tab: Tab) =>
   tab.page.evaluate(() => !dispatchEvent(new Event("beforeunload", { cancelable: true })));
 const stored = (tab: Tab) => tab.page.evaluate(() => ({ ...localStorage, ...sessionStorage }));
 
-test("a login survives reloads without a stored password, and a logout leaves nothing", async ({ open }) => {
-  const [alice] = await users(open, ["alice"]);
-  await choose(alice, "Notes to self");
-  await say(alice, "between us");
-  await hasReceipt(alice, "between us", "Sent");
-  const before = await stored(alice);
+test("a login and a draft survive closing the tab and follow the user between tabs, until the logout", async ({
+  open,
+}) => {
+  const [first] = await users(open, ["alice"]);
+  await choose(first, "Notes to self");
+  await say(first, "between us");
+  await hasReceipt(first, "between us", "Sent");
+  await first.at("textarea").fill("half a thought");
+  const before = await stored(first);
   expect(JSON.stringify(before)).not.toMatch(/secret|between us/);
+
+  const alice = await open("chat", { sameProfileAs: first });
+  await alice.shows("#conversations .preview", "Draft: half a thought");
+  await first.shows("#paused", "open in another tab");
+  await first.page.evaluate(() => dispatchEvent(new Event("focus")));
+  await expect(first.at("textarea")).toHaveValue("half a thought");
+  await alice.shows("#paused", "open in another tab");
+  await first.page.close();
   await reload(alice);
-  await reload(alice);
+  await choose(alice, "Notes to self");
   await alice.shows(".mine .text", "between us");
 
   await logOut(alice);
   expect(await alice.text("html")).not.toContain("between us");
   expect(await stored(alice)).toEqual({ "tim.name": '"alice"', "tim.device": before["tim.device"] });
-  // The server has revoked the token too.
+  // The server has revoked the credential too.
+  await alice.page.evaluate((login) => localStorage.setItem("tim.login", login), before["tim.login"]);
+  await alice.page.reload();
+  await alice.shows("#login .error", "Your session has expired. Log in again. (4115");
+  await alice.hides("#resume");
+});
+
+test("full_ without staying logged in, a token survives reloads until the logout", async ({ open }) => {
+  const alice = await open(LOGIN);
+  await alice.at("#stay").uncheck();
+  await register(alice, "alice");
+  await setStatus(alice, "at the sea");
+  const before = await stored(alice);
+  expect(await alice.page.evaluate(() => JSON.stringify(localStorage))).not.toMatch(/tim\.(login|session|work)/);
+  await reload(alice);
+  await reload(alice);
+  await press(alice, "Account and settings");
+  await expect(alice.at("#status")).toHaveValue("at the sea");
+  await pick(alice, "Log out");
+  await alice.shows("#toast", "You are logged out.");
   await alice.page.evaluate((session) => sessionStorage.setItem("tim.session", session), before["tim.session"]);
   await alice.page.reload();
   await alice.shows("#login .error", "Your session has expired. Log in again. (4115");
+});
+
+test.describe("on a server without device credentials", () => {
+  test.use({ clusterOptions: { config: "[accounts]\ndevice_credential_seconds = 0\n" } });
+
+  test("full_ the login lasts as long as the tab, and the page says so", async ({ open }) => {
+    const [alice] = await users(open, ["alice"]);
+    await alice.shows("#toast", "only until you close the tab");
+    await reload(alice);
+  });
+});
+
+test("full_ an unsent message survives a reload, and a new password keeps the login", async ({ open, cluster }) => {
+  const [alice] = await users(open, ["alice"]);
+  await press(alice, "Account and settings");
+  await pick(alice, "Change password");
+  await alice.page.getByLabel("Current password").fill("secret");
+  await alice.enter("[autocomplete=new-password]", "another");
+  await expect(alice.at("dialog [type=password]")).toHaveCount(0);
+  await pick(alice, "Close");
+  await choose(alice, "Notes to self");
+  await cluster.kill();
+  await alice.shows("#connection", "Reconnecting");
+  await say(alice, "written offline");
+  alice.page.on("dialog", (dialog) => dialog.accept());
+  const url = alice.page.url();
+  await alice.page.goto("about:blank");
+  await cluster.start();
+  await alice.goto(url);
+  await alice.shows(".note", "The page was closed");
+  await actOn(alice, "written offline", "Retry");
+  await hasReceipt(alice, "written offline", "Sent");
+  await reload(alice);
+  await expect(alice.at(".text")).toHaveText(["written offline"]);
 });
 
 /** Runs in the page. Makes the server appear to have another version of the page. */
@@ -99,6 +166,8 @@ test.describe("with two sessions per account", () => {
     await phone.click("#devices button", "Remove");
     await laptop.shows("#login .error", "You were logged out");
     await expect(phone.at("#devices > *")).toHaveCount(1);
+    await press(laptop, "Reconnect without a password");
+    await laptop.shows("#login .error", "Your session has expired");
   });
 
   test("full_ system messages are shown, also after a time offline", async ({ open, cluster, request }) => {

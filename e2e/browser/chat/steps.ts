@@ -72,6 +72,13 @@ export async function choose(tab: Tab, name: string): Promise<void> {
 }
 
 export const say = (tab: Tab, text: string) => tab.enter("#conversation textarea", text);
+
+/** Chooses files, and sends them from the preview. */
+export async function sendFiles(tab: Tab, files: { name: string; mimeType: string; buffer: Buffer }[]): Promise<void> {
+  await tab.at(".composer [type=file]").setInputFiles(files);
+  await pick(tab, "Send");
+}
+
 export const receives = (tab: Tab, text: string) => tab.shows(".theirs .text", text);
 export const message = (tab: Tab, hasText: string) =>
   tab.at(".messages > li").filter({ has: tab.page.locator(".text, .media", { hasText }) });

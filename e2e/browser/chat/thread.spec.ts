@@ -63,3 +63,26 @@ test("a failed message keeps its place, and one that is being sent stays last", 
   thread.add(message(2));
   expect(texts(thread)).toEqual(["text 1", "failed", "text 2", "sending"]);
 });
+
+test("in the middle of the history, live messages wait until the pages have reached them", async () => {
+  const thread = new Thread();
+  await thread.loadAround(2, Promise.all([page([2]), page([3])]));
+  thread.add(message(1));
+  thread.add(message(5));
+  expect([texts(thread), thread.last]).toEqual([["text 2", "text 3"], 3]);
+  const loaded = thread.loadNewer(page([4, 5], false));
+  thread.add(message(6));
+  await loaded;
+  expect([texts(thread), thread.last]).toEqual([[2, 3, 4, 5, 6].map((mid) => `text ${mid}`), undefined]);
+});
+
+test("the first unread message follows the server's count, and cleared messages do not come back", async () => {
+  const thread = new Thread();
+  await thread.load(undefined, page([5, 4, 3]));
+  expect(thread.firstUnread("bob", { readMid: 0, unread: 1 }, 4)).toEqual({ mid: 4, isLoaded: true });
+  expect(thread.firstUnread("bob", { readMid: 0, unread: 4 }, 5).isLoaded).toBe(false);
+  const loaded = thread.load(3, page([2, 1], false));
+  thread.clearUpTo(4);
+  await loaded;
+  expect(texts(thread)).toEqual(["text 5"]);
+});

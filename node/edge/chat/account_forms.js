@@ -2,8 +2,10 @@
 
 import { showForm } from "./dialogs.js";
 import { element, saveFile, toast } from "./dom.js";
+import { t } from "./i18n.js";
+import { stayLoggedIn } from "./login.js";
 import { stopPush } from "./push.js";
-import { joinRequests, lastName } from "./storage.js";
+import { joinRequests, lastingLogin, lastName } from "./storage.js";
 
 /** @import { Client } from "./sdk/index.js" */
 
@@ -12,16 +14,22 @@ const PART_CHARACTERS = 1_000_000;
 
 /**
  * @param {Client} client
+ * @param {string} name The login name.
  * @param {string} [reason]
  */
-export function changePassword(client, reason = "Your other sessions end.") {
+export function changePassword(client, name, reason = t`Your other sessions end.`) {
   const fields = [
-    { name: "old", label: "Current password", password: "current-password" },
-    { name: "new", label: "New password", password: "new-password" },
+    { name: "old", label: t`Current password`, password: "current-password" },
+    { name: "new", label: t`New password`, password: "new-password" },
   ];
   const content = [element("p", {}, reason)];
-  return showForm({ title: "Change your password", label: "Change", content, fields, context: "password" }, (value) =>
-    client.changePassword(value("old"), value("new")),
+  return showForm(
+    { title: t`Change your password`, label: t`Change`, content, fields, context: "password" },
+    async (value) => {
+      await client.changePassword(value("old"), value("new"));
+      // The change has revoked this device's credential too. If it gets no new one, the next reload asks for the password.
+      if (lastingLogin.get()?.name === name) await stayLoggedIn(client, name).catch(() => {});
+    },
   );
 }
 
@@ -50,15 +58,19 @@ export async function exportAccount(client, name, progress) {
  * @param {string} name The login name.
  */
 export function deleteAccount(client, name) {
-  const warning =
-    "This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.";
-  const fields = [{ name: "password", label: "Password", password: "current-password" }];
-  const form = { title: "Delete your account", label: "Delete account", content: [element("p", {}, warning)], fields };
+  const warning = t`This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.`;
+  const fields = [{ name: "password", label: t`Password`, password: "current-password" }];
+  const form = {
+    title: t`Delete your account`,
+    label: t`Delete account`,
+    content: [element("p", {}, warning)],
+    fields,
+  };
   return showForm({ ...form, context: "password", danger: true }, async (value) => {
     await client.deleteAccount(value("password"), name);
     lastName.set(undefined);
     joinRequests(client.account).set(undefined);
-    toast("Your account was deleted.");
+    toast(t`Your account was deleted.`);
     await stopPush(client);
   });
 }

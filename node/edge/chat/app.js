@@ -1,22 +1,24 @@
-// The entry point. Shows one of three views: the demo, the login form or the messenger.
+// The entry point. Shows one of four views: the demo, the login form, the messenger, or a note that another tab has it.
 
-import { demoView } from "./demo.js";
 import { announce, byId, setText, toast } from "./dom.js";
-import { describe } from "./errors.js";
-import { createChat, loginView } from "./login.js";
+import { attempt, describe } from "./errors.js";
+import { t, translateDocument } from "./i18n.js";
+import { createChat, loginView, savedLogin } from "./login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./navigation.js";
-import { AddressSession } from "./network.js";
+import { loaded } from "./on_demand.js";
+import { Code, TimError } from "./sdk/index.js";
 import { about, checkServer } from "./server.js";
-import { applyTheme } from "./settings_view.js";
-import { lastName, session } from "./storage.js";
+import { deviceId, lastingLogin, lastName, session, theme } from "./storage.js";
+import { claim, otherTab, pausedView, release, setBusy } from "./tabs.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { State } from "./sdk/index.js" */
 
 /** @type {Record<State, string>} */
-const CONNECTION = { connecting: "Connecting…", online: "Online", reconnecting: "Reconnecting…", closed: "" };
+const CONNECTION = { connecting: t`Connecting…`, online: t`Online`, reconnecting: t`Reconnecting…`, closed: "" };
 
+const { AddressSession } = about.federation ? await import("./network.js") : {};
 let view = new AbortController();
 
 /** Ends the current view and removes its text. Returns the new view's lifetime. @param {string} name */
@@ -24,8 +26,10 @@ function switchTo(name) {
   view.abort();
   view = new AbortController();
   document.body.dataset.view = name;
+  byId("view").replaceChildren();
   byId("to-login").hidden = name !== "demo";
   byId("to-demo").hidden = name !== "login" || !about.registration;
+  showConnection("closed");
   announce("");
   toast("");
   return view.signal;
@@ -42,10 +46,24 @@ function showEntrance(problem = "") {
   const wantsDemo = location.hash === "#try" || (location.hash === "" && !lastName.get());
   const isDemo = wantsDemo && about.registration && !problem;
   const signal = switchTo(isDemo ? "demo" : "login");
-  showConnection("closed");
-  if (isDemo) demoView(signal);
-  else loginView(problem, showMessenger);
+  if (isDemo) attempt(loaded(import("./demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
+  else loginView(problem, showMessenger, resume);
   addEventListener("hashchange", () => showEntrance(), { signal });
+}
+
+/** @param {string} name */
+const showPaused = (name) => pausedView(name, resume, switchTo("paused"));
+
+/** @param {string} name @param {TimError} error */
+function showEnded(name, error) {
+  if (otherTab(name)) return showPaused(name);
+  release(name);
+  // Any other error may be temporary, and a login elsewhere leaves the credential valid.
+  if (error.code === Code.Token && !session.get()) lastingLogin.set(undefined);
+  if (error.kind !== "timeout") session.set(undefined);
+  showEntrance(describe(error, "login"));
+  // Another tab's claim can arrive after its login.
+  addEventListener("storage", () => otherTab(name) && showPaused(name), { signal: view.signal });
 }
 
 /**
@@ -54,20 +72,42 @@ function showEntrance(problem = "") {
  */
 function showMessenger(chat, name) {
   const { client } = chat;
-  if (client.state === "closed") return showEntrance("The session has ended. Log in again.");
+  if (client.state === "closed") return showEntrance(t`The session has ended. Log in again.`);
   const signal = switchTo("messenger");
+  let isLoggingOut = false;
   showConnection(client.state ?? "connecting");
+  chat.restore();
+  chat.watchers.add(() => setBusy(name, chat.isUploading));
+  // Reconnecting would take the connection back.
+  const yieldToOtherTab = () => client.state !== "online" && otherTab(name) && showPaused(name);
   client.on("state", ({ state, error }) => {
+    if (signal.aborted) return;
     showConnection(state);
     if (state === "online") checkServer(client.server);
+    if (state === "reconnecting") yieldToOtherTab();
     if (state !== "closed") return;
+    if (error && !isLoggingOut) return showEnded(name, error);
+    for (const each of [chat, address?.chat]) each?.forget();
+    if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
     session.set(undefined);
+    release(name);
     clearHash();
-    showEntrance(error && describe(error, "login") + (chat.hasUnsent ? " Unsent messages were lost." : ""));
-    if (!error) toast("You are logged out.");
+    showEntrance();
+    toast(t`You are logged out.`);
   });
+  addEventListener("storage", yieldToOtherTab, { signal });
+  addEventListener("pagehide", () => release(name), { signal });
   for (const event of ["online", "pageshow"]) addEventListener(event, () => client.reconnectNow(), { signal });
   signal.addEventListener("abort", () => client.close());
+
+  async function logOut() {
+    isLoggingOut = true;
+    // This revokes the credential. Offline, deleting it from the browser has to do.
+    const isRevocable = lastingLogin.get()?.name === name && client.state === "online";
+    if (isRevocable) await client.removeDevice(deviceId()).catch(() => {});
+    client.close();
+  }
+
   let side = new AbortController();
   /** @param {Chat} shown */
   function show(shown) {
@@ -75,31 +115,39 @@ function showMessenger(chat, name) {
     side.abort();
     side = new AbortController();
     const network = address && { address, other: () => (shown === chat ? address.chat : chat), show };
-    messengerView(shown, name, AbortSignal.any([signal, side.signal]), network);
+    messengerView(shown, { name, logOut }, AbortSignal.any([signal, side.signal]), network);
   }
   const ended = () => {
     clearHash();
     show(chat);
   };
-  const address = about.federation ? new AddressSession(chat, ended, signal) : undefined;
+  const address = AddressSession && new AddressSession(chat, ended, signal);
   show(chat);
 }
 
-/** @param {{name: string, token: string}} credentials */
-async function resume(credentials) {
-  const chat = createChat(credentials);
+async function resume() {
+  const saved = savedLogin();
+  if (!saved) return showEntrance();
+  const signal = switchTo("resuming");
+  const chat = createChat(saved.credentials);
   showConnection("connecting");
+  claim(saved.name);
+  addEventListener("storage", () => otherTab(saved.name) && showPaused(saved.name), { signal });
+  signal.addEventListener("abort", () => chat.client.state !== "online" && chat.client.close());
   try {
     await chat.client.connect();
   } catch (error) {
-    session.set(undefined);
-    return showEntrance(describe(error, "login"));
+    if (!(error instanceof TimError)) throw error;
+    return void (signal.aborted || showEnded(saved.name, error));
   }
-  showMessenger(chat, credentials.name);
+  showMessenger(chat, saved.name);
 }
 
-applyTheme();
+// Without a choice, the page follows the operating system.
+document.documentElement.dataset.theme = theme.get() ?? "";
+translateDocument();
 byId("not-started").remove();
-const saved = session.get();
-if (saved) resume(saved);
-else showEntrance();
+const { name } = savedLogin() ?? {};
+const other = name && otherTab(name);
+if (other && (other.isBusy || document.hidden)) showPaused(name);
+else resume();

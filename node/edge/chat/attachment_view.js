@@ -1,18 +1,22 @@
-// A message's picture or file.
+// A message's picture, audio or file.
 
 import { showPicture } from "./dialogs.js";
-import { button, element, icon, saveFile } from "./dom.js";
+import { button, element, icon, saveFile, toast } from "./dom.js";
 import { attempt } from "./errors.js";
 import { fileSize } from "./format.js";
+import { t } from "./i18n.js";
 
 /** @import { Attachment, Client, Conversation } from "./sdk/index.js" */
 
 /** The picture types that the server serves inline. SVG is not one, because it can contain scripts. */
-const PICTURE = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;
+export const PICTURE = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;
+const AUDIO = /^audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)$/;
 /** Larger pictures are shown as files, so that opening a conversation stays cheap. */
 const PICTURE_BYTES_MAX = 10_000_000;
 /** A picture stays visible after its URL is revoked. */
 const DECRYPTED_URL_MS = 60_000;
+/** A player reads its URL for as long as it exists. */
+const players = new FinalizationRegistry((/** @type {string} */ url) => URL.revokeObjectURL(url));
 
 /**
  * @param {string} name
@@ -44,6 +48,10 @@ export function attachmentView(client, conversation, mid, { name, mediaType, siz
     element("a", { href: (await locate()).url, download: name, target: "_blank", rel: "noopener" }).click();
   }
   const file = button(fileLabel(name, fileSize(size)), () => attempt(download()), { className: "download" });
+  if (AUDIO.test(mediaType)) {
+    const source = async () => (key ? URL.createObjectURL(await decrypt()) : (await locate()).url);
+    return element("div", { className: "audio" }, file, audioPlayer(name, source));
+  }
   if (!PICTURE.test(mediaType) || size > PICTURE_BYTES_MAX) return file;
 
   const fallBack = () => picture.replaceWith(file);
@@ -57,4 +65,21 @@ export function attachmentView(client, conversation, mid, { name, mediaType, siz
   });
   observer.observe(picture);
   return picture;
+}
+
+/** Nothing is downloaded before the user presses Play. @param {string} name @param {() => Promise<string>} source */
+function audioPlayer(name, source) {
+  async function start() {
+    const player = element("audio", { src: await source(), controls: true, autoplay: true, ariaLabel: name });
+    players.register(player, player.src);
+    // The URL may have expired. Play requests a new one.
+    player.addEventListener("error", () => {
+      player.replaceWith(play);
+      toast(t`This file could not be played. Try again, or download it.`);
+    });
+    play.replaceWith(player);
+    player.focus();
+  }
+  const play = button(icon("play"), () => attempt(start()), { className: "icon", ariaLabel: t`Play ${name}` });
+  return play;
 }

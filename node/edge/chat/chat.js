@@ -2,18 +2,25 @@
 
 import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
+import { t } from "./i18n.js";
 import { Keys } from "./keys.js";
 import { People } from "./people.js";
-import { conversationId, isNetworkId, newMessageId, TimError } from "./sdk/index.js";
-import { joinRequests } from "./storage.js";
+import { conversationId, isNetworkId, mentionsAccount, newMessageId, TimError } from "./sdk/index.js";
+import { joinRequests, savedWork } from "./storage.js";
 import { CHAT_MESSAGE, Thread } from "./thread.js";
 
 /** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
+/** @import { Slot, Work } from "./storage.js" */
 /** @import { Item } from "./thread.js" */
 
 /** Messages from administrators. No account ID contains `|`. */
 export const SYSTEM = "|system";
 const PAGE_MESSAGES = 30;
+/** The messages before one that is jumped to. */
+const CONTEXT_MESSAGES = 15;
+/** Larger rooms do not report every join and leave to their members. */
+const FOLLOWED_MEMBERS_MAX = 1000;
+const SAVED_UNSENT_MAX = 100;
 const TYPING_MS = 5000;
 const JOIN_REQUESTS_MAX = 200;
 
@@ -35,8 +42,11 @@ function unlisted(conversation, fields) {
     closed: false,
     historyHidden: false,
     encrypted: false,
+    announcement: false,
+    invited: false,
   };
-  return { key: "", conversation, timestamp: 0, unread: 0, readMid: 0, peerReadMid: 0, ...flags, ...fields };
+  const counts = { timestamp: 0, unread: 0, mentions: 0, readMid: 0, peerReadMid: 0, clearedMid: 0 };
+  return { key: "", conversation, ...counts, ...flags, ...fields };
 }
 
 export class Chat {
@@ -52,6 +62,12 @@ export class Chat {
     /** @param {string} _text */
     message: (_text) => {},
   };
+  /** Called after `on.change`. @type {Set<() => void>} */
+  watchers = new Set();
+  /** The friends and rooms that the list omits. Undefined until they are needed. @type {ConversationSummary[] | undefined} */
+  hidden;
+  /** The keys of the last list. @type {Set<string>} */
+  #listed = new Set();
   /** @type {Map<string, {conversation: Conversation, thread: Thread}>} */
   #threads = new Map();
   /** Timers by conversation and account. @type {Map<string, Map<string, number>>} */
@@ -62,6 +78,10 @@ export class Chat {
   #joinRequests;
   /** Accounts with this one's open friend request. A sync can end it before the notice arrives. @type {Set<string>} */
   #asked = new Set();
+  /** Each thread's latest load. @type {WeakMap<Thread, Promise<unknown>>} */
+  #loads = new WeakMap();
+  /** @type {Slot<Work> | undefined} */
+  #saved;
   #redrawQueued = false;
 
   /** @param {Client} client It has `sync` set, and is not connected yet. */
@@ -76,7 +96,21 @@ export class Chat {
         this.changed();
       });
     on("state", ({ state }) => state === "online" && this.#resync());
-    on("conversations", () => (this.syncError ? this.#resync() : this.#updateFriends()));
+    on("conversations", (list) => {
+      this.#dropCleared(list);
+      if (this.syncError) this.#resync();
+      else this.#updateFriends();
+    });
+    on("growing", ({ conversation, from, id, text, hasGap }) => {
+      this.thread(conversation).grow(from, id, hasGap ? `…${text}` : text);
+      this.#setTyping(conversation, from, false);
+    });
+    on("discarded", ({ conversation, from, id }) => this.#loaded(conversation)?.stopGrowing(from, id));
+    on("pins", ({ conversation }) => this.#loaded(conversation) && this.loadPins(conversation));
+    on(
+      "changed",
+      ({ conversation }) => conversation && this.#loaded(conversation)?.members && this.loadMembers(conversation),
+    );
     on("message", (message) => this.#received(message));
     on("system", (message) => this.#receivedFromSystem(message));
     on("edited", (edit) => this.#loaded(edit.conversation)?.edit(edit));
@@ -100,8 +134,9 @@ export class Chat {
 
   /** The number of unread messages and open requests. */
   get news() {
-    return this.conversations.reduce((sum, { conversation, contact, muted, unread }) => {
-      return sum + (contact === "incoming" ? 1 : muted ? 0 : unread) + this.applicants(conversation.room).length;
+    return this.conversations.reduce((sum, { conversation, contact, invited, muted, unread, mentions }) => {
+      const count = contact === "incoming" || invited ? 1 : muted ? mentions : unread;
+      return sum + count + this.applicants(conversation.room).length;
     }, 0);
   }
 
@@ -118,13 +153,60 @@ export class Chat {
     return [...this.#threads.values()].some(({ thread }) => thread.items.some(({ state }) => state === "sending"));
   }
 
+  get isUploading() {
+    const isUpload = (/** @type {Item} */ { state, upload }) => state === "sending" && upload;
+    return [...this.#threads.values()].some(({ thread }) => thread.items.some(isUpload));
+  }
+
+  /** Restores the status, drafts and unsent texts, and saves them from now on. */
+  restore() {
+    this.#saved = savedWork(this.me);
+    const { status = "", threads = [] } = this.#saved.get() ?? {};
+    if (status) this.people.setStatus(status);
+    for (const { conversation, draft, unsent } of threads) {
+      const thread = Object.assign(this.thread(conversation), { draft });
+      // Sending it unasked could be days too late.
+      const failure = { state: "failed", note: t`The page was closed before the server confirmed it.` };
+      for (const content of unsent) Object.assign(thread.addUnsent({ ...content, from: this.me }), failure);
+    }
+  }
+
+  /** A closed client saves nothing, because another tab may have taken over. */
+  save() {
+    if (this.client.state === "closed") return;
+    const threads = [...this.#threads.values()].flatMap(({ conversation, thread: { draft, items } }) => {
+      const unsent = items
+        .filter(({ state, upload }) => (state === "sending" || state === "failed") && !upload)
+        .slice(-SAVED_UNSENT_MAX)
+        .map(({ id, text, replyTo, mentions }) => ({ id, text, replyTo, mentions }));
+      return draft || unsent.length > 0 ? { conversation, draft, unsent } : [];
+    });
+    const { status } = this.people;
+    this.#saved?.set(status || threads.length > 0 ? { status, threads } : undefined);
+  }
+
+  /** Deletes what `save` has stored. */
+  forget() {
+    this.#saved?.set(undefined);
+    this.#saved = undefined;
+  }
+
+  /** Returns the text that is waiting to be sent, for the list. @param {Conversation} conversation */
+  unfinished(conversation) {
+    const thread = this.#loaded(conversation);
+    const failed = thread?.items.findLast(({ state }) => state === "failed");
+    const draft = { text: thread?.draft.trim() };
+    if (draft.text) return t`Draft: ${excerpt(draft)}`;
+    return failed ? t`Not sent: ${failed.upload?.file.name ?? excerpt(failed)}` : "";
+  }
+
   /** Schedules one redraw for any number of changes. */
   changed() {
     if (this.#redrawQueued) return;
     this.#redrawQueued = true;
     queueMicrotask(() => {
       this.#redrawQueued = false;
-      if (this.client.state !== "closed") this.on.change();
+      if (this.client.state !== "closed") for (const draw of [this.on.change, ...this.watchers]) draw();
     });
   }
 
@@ -134,27 +216,42 @@ export class Chat {
     /** @param {ConversationSummary} each */
     const matches = ({ conversation: each }) =>
       each.account === account && (account !== undefined || each.room === room);
-    return this.conversations.find(matches) ?? unlisted(conversation, account ? { contact: "none" } : {});
+    const known = this.conversations.find(matches) ?? this.hidden?.find(matches);
+    return known ?? unlisted(conversation, account && this.hidden ? { contact: "none" } : {});
+  }
+
+  async loadHidden() {
+    const { client } = this;
+    const [friends, blocked, rooms] = await Promise.all([client.friends(), client.blocked(), client.rooms()]);
+    this.hidden = [
+      ...friends.map((account) => unlisted({ account }, { contact: "friend" })),
+      ...blocked.map((account) => unlisted({ account }, { contact: "blocked" })),
+      ...rooms.map((room) => unlisted({ room }, {})),
+    ].filter(({ conversation }) => !this.#listed.has(keyOf(conversation)));
+    this.changed();
   }
 
   /** Returns the name and avatar of a conversation. @param {ConversationSummary} summary */
   subject({ conversation: { account, room = "" }, topic }) {
-    if (account === undefined) return { id: room, name: topic || "Room", symbol: "group" };
-    if (account === this.me) return { id: account, name: "Notes to self", symbol: "bookmark" };
-    if (account === SYSTEM) return { id: account, name: "System", symbol: "info" };
-    return { id: account, name: this.people.name(account), online: this.people.online.has(account) };
+    if (account === undefined) {
+      const { name, picture } = this.people.room(room) ?? {};
+      return { id: room, name: (topic ?? name) || t`Room`, symbol: "group", picture };
+    }
+    if (account === this.me) return { id: account, name: t`Notes to self`, symbol: "bookmark" };
+    if (account === SYSTEM) return { id: account, name: t`System`, symbol: "info" };
+    return { ...this.people.subject(account), online: this.people.online.has(account) };
   }
 
   /** @param {string} account */
   author(account) {
-    return account === this.me ? "You" : account === SYSTEM ? "System" : this.people.name(account);
+    return account === this.me ? t`You` : account === SYSTEM ? t`System` : this.people.name(account);
   }
 
   /** Returns a sentence about who is typing, or an empty string. @param {Conversation} conversation */
   typing(conversation) {
     const [first, ...others] = this.#typing.get(keyOf(conversation))?.keys() ?? [];
     if (first === undefined) return "";
-    return others.length > 0 ? "Several people are typing…" : `${this.people.name(first)} is typing…`;
+    return others.length > 0 ? t`Several people are typing…` : t`${this.people.name(first)} is typing…`;
   }
 
   /** @param {Conversation} conversation */
@@ -165,33 +262,86 @@ export class Chat {
   }
 
   /**
-   * Loads the newest page, or the one before the loaded messages.
+   * Loads the newest page, a page next to the loaded messages, or the pages around a `mid`. A thread's loads run in turn.
    * @param {Conversation} conversation
-   * @param {"newest" | "older"} which
+   * @param {"newest" | "older" | "newer" | number} which
    */
-  async load(conversation, which) {
+  load(conversation, which) {
     const thread = this.thread(conversation);
-    if (conversation.account === SYSTEM) thread.complete = true;
-    if (thread.loading || conversation.account === SYSTEM || (which === "older" && thread.complete)) return;
-    const before = which === "older" ? thread.oldest : undefined;
-    try {
-      await thread.load(before, this.client.historyPage(conversation, { before, limit: PAGE_MESSAGES }));
-    } finally {
-      this.changed();
-    }
-    if (before !== undefined || conversation.account !== undefined) return;
-    for (const [account, mid] of await this.client.receipts(conversation)) thread.read(account, mid);
+    /** @param {{before?: number, after?: number, limit?: number}} range */
+    const page = (range) => this.client.historyPage(conversation, { limit: PAGE_MESSAGES, ...range });
+    const run = async () => {
+      const { oldest: before, last: after, complete } = thread;
+      if (conversation.account === SYSTEM) thread.complete = true;
+      else if (which === "newest") await thread.load(undefined, page({}));
+      else if (which === "older") await (complete || thread.load(before, page({ before })));
+      else if (which === "newer") await (after === undefined || thread.loadNewer(page({ after })));
+      else {
+        const pages = Promise.all([page({ before: which + 1, limit: CONTEXT_MESSAGES }), page({ after: which })]);
+        await thread.loadAround(which, pages);
+      }
+    };
+    const load = Promise.resolve(this.#loads.get(thread))
+      .then(run, run)
+      .finally(() => this.changed());
+    this.#loads.set(thread, load);
+    return load;
+  }
+
+  /** Loads what is shown beside the messages. The conversation works without it. @param {Conversation} conversation */
+  async loadExtras(conversation) {
+    if (conversation.account === SYSTEM) return;
+    this.loadPins(conversation);
+    if (conversation.account !== undefined) return this.people.refresh(conversation.account);
+    this.loadMembers(conversation);
+    const receipts = await this.client.receipts(conversation).catch(() => []);
+    for (const [account, mid] of receipts) this.thread(conversation).read(account, mid);
     this.changed();
+  }
+
+  /** @param {Conversation} conversation */
+  async loadPins(conversation) {
+    if (this.isAddress) return;
+    const thread = this.thread(conversation);
+    const pins = await this.client.pins(conversation).catch(() => undefined);
+    if (!pins) return;
+    thread.pins = pins.map(({ mid }) => mid).sort((one, other) => other - one);
+    thread.quote(pins);
+    this.changed();
+  }
+
+  /** @param {Conversation} conversation */
+  async loadMembers(conversation) {
+    const { account, room } = conversation;
+    if (account !== undefined || (this.summary(conversation).members ?? 0) > FOLLOWED_MEMBERS_MAX) return;
+    const members = await this.client.members(room).catch(() => undefined);
+    if (members) this.#loaded(conversation)?.setMembers(members);
+    this.changed();
+  }
+
+  /** Returns the message that a reply quotes, and fetches it if it is not loaded. @param {Conversation} conversation @param {number} mid */
+  original(conversation, mid) {
+    const thread = this.thread(conversation);
+    if (thread.find(mid) || thread.quoted.has(mid)) return thread.lookUp(mid);
+    thread.quoted.set(mid, null);
+    // After a failure, the quote still leads to the message.
+    const request = this.client.fetchMessage(conversation, mid).catch(() => undefined);
+    request.then((message) => {
+      if (message) thread.quote([message]);
+      else thread.quoted.set(mid, undefined);
+      this.changed();
+    });
+    return null;
   }
 
   /**
    * Shows the message at once. The thread records whether it was stored.
    * @param {Conversation} conversation
-   * @param {{text?: string, replyTo?: number, file?: File}} content
+   * @param {Pick<Item, "text" | "replyTo" | "mentions"> & {file?: File}} content
    */
-  send(conversation, { text, replyTo, file }) {
+  send(conversation, { file, ...content }) {
     const upload = file && { file, percent: 0, abort: new AbortController() };
-    return this.#submit(conversation, { id: newMessageId(), text, replyTo, upload });
+    return this.#submit(conversation, { ...content, id: newMessageId(), upload });
   }
 
   /**
@@ -200,26 +350,27 @@ export class Chat {
    * @param {Item} item
    */
   async retry(conversation, item) {
-    const { id, text, replyTo, upload, state } = item;
+    const { id, text, replyTo, mentions, upload, state } = item;
     if (state !== "failed") return;
     this.thread(conversation).discard(item);
-    await this.#submit(conversation, { id, text, replyTo, upload });
+    await this.#submit(conversation, { id, text, replyTo, mentions, upload });
   }
 
   /**
    * @param {Conversation} conversation
-   * @param {Pick<Item, "id" | "text" | "replyTo" | "upload">} content
+   * @param {Pick<Item, "id" | "text" | "replyTo" | "mentions" | "upload">} content
    */
   async #submit(conversation, content) {
-    const { id, text, replyTo, upload } = content;
+    const { id, upload, ...fields } = content;
     const thread = this.thread(conversation);
     const item = thread.addUnsent({ ...content, from: this.me });
+    this.save();
     this.changed();
     try {
       if (upload) upload.attachment ??= await this.#upload(conversation, upload);
-      const echo = await this.client.send(conversation, { text, replyTo, attachment: upload?.attachment }, { id });
+      const echo = await this.client.send(conversation, { ...fields, attachment: upload?.attachment }, { id });
       thread.stored(item, echo);
-      if (echo.excluded?.length) this.on.notice("Some members cannot read this message. The room's details show why.");
+      if (echo.excluded?.length) this.on.notice(t`Some members cannot read this message. The room's details show why.`);
     } catch (error) {
       if (error instanceof TimError && error.kind === "encryption") this.checkKeys(conversation);
       // The upload may have expired, or predate the conversation's encryption.
@@ -229,8 +380,9 @@ export class Chat {
       const note = describe(error, conversation.account === undefined ? "room" : "direct");
       if (upload?.abort.signal.aborted) thread.discard(item);
       else thread.failed(item, note);
-      if (item.state === "failed" && this.client.state !== "closed") this.on.message(`Not sent. ${note}`);
+      if (item.state === "failed" && this.client.state !== "closed") this.on.message(t`Not sent. ${note}`);
     }
+    this.save();
     this.changed();
   }
 
@@ -252,6 +404,12 @@ export class Chat {
   async react(conversation, mid, text) {
     this.#reacted(await this.client.react(conversation, mid, text));
     this.changed();
+  }
+
+  /** @param {Conversation} conversation @param {number} mid @param {boolean} pinned */
+  async pin(conversation, mid, pinned) {
+    await this.client.pinMessage(conversation, mid, pinned);
+    await this.loadPins(conversation);
   }
 
   /**
@@ -336,6 +494,7 @@ export class Chat {
   /** Unloads a room's messages after this account has left it. @param {string} room */
   unload(room) {
     this.#threads.delete(keyOf({ room }));
+    this.save();
   }
 
   /**
@@ -369,6 +528,20 @@ export class Chat {
     this.changed();
   }
 
+  /** A conversation that leaves the list may have been cleared too. @param {readonly ConversationSummary[]} list */
+  #dropCleared(list) {
+    const before = this.#listed;
+    this.#listed = new Set(list.map(({ conversation }) => keyOf(conversation)));
+    for (const { conversation, clearedMid } of list) this.#loaded(conversation)?.clearUpTo(clearedMid);
+    for (const [key, { conversation, thread }] of this.#threads) {
+      if (!before.has(key) || this.#listed.has(key)) continue;
+      thread.clear();
+      Object.assign(thread, { members: undefined, pins: [] });
+      if (conversation.account === undefined) continue;
+      Promise.all([this.load(conversation, "newest"), this.loadHidden()]).catch(() => {});
+    }
+  }
+
   #updateFriends() {
     for (const { conversation, contact } of this.client.conversations) {
       if (contact === "outgoing") this.#asked.add(conversation.account ?? "");
@@ -387,7 +560,8 @@ export class Chat {
     this.#loaded(conversation)?.add(message);
     this.#setTyping(conversation, from, false);
     if (this.keys.isOutdatedBy(message)) this.checkKeys(conversation);
-    if (from === this.me || odType !== CHAT_MESSAGE || this.summary(conversation).muted) return;
+    if (from === this.me || odType !== CHAT_MESSAGE) return;
+    if (this.summary(conversation).muted && !mentionsAccount(message, this.me)) return;
     this.on.message(`${this.author(from)}: ${excerpt(message)}`);
   }
 
@@ -400,7 +574,7 @@ export class Chat {
     const unread = (this.#system?.unread ?? 0) + 1;
     this.thread(conversation).add(preview);
     this.#system = unlisted(conversation, { preview, unread, timestamp: message.timestamp });
-    this.on.notice(`System: ${excerpt(message)}`);
+    this.on.notice(t`System: ${excerpt(message)}`);
   }
 
   /** @param {Events["reaction"]} change */
@@ -428,11 +602,11 @@ export class Chat {
   /** @param {Notice} notice */
   #notice({ type, account, room, text = "" }) {
     if (type === "joinRequest" && room && account) this.setApplicant(room, account, text);
-    if (type === "joinRejected") this.on.notice("Your request to join a room was declined.");
-    if (type === "removedFromRoom") this.on.notice("You were removed from a room.");
-    if (type === "friendRequest") this.on.message("You have a new friend request.");
+    if (type === "joinRejected") this.on.notice(t`Your request to join a room was declined.`);
+    if (type === "removedFromRoom") this.on.notice(t`You were removed from a room.`);
+    if (type === "friendRequest") this.on.message(t`You have a new friend request.`);
     if (type === "friendRemoved" && account && this.#asked.delete(account)) {
-      this.on.notice(`${this.people.name(account)} declined your friend request.`);
+      this.on.notice(t`${this.people.name(account)} declined your friend request.`);
     }
   }
 }

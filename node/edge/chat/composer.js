@@ -1,12 +1,22 @@
 // The form under a thread: new messages, replies, edits and files.
 
-import { find, onSubmit, setText } from "./dom.js";
+import { find, isComposing, isSendKey, onSubmit, setText } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt } from "./format.js";
+import { t } from "./i18n.js";
+import { mentionsIn, suggestions } from "./mentions.js";
+import { panels } from "./on_demand.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Conversation } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
+
+/** Spreadsheets add a picture to their text. File managers add the names to their files. @param {DataTransfer} data */
+function pastedFiles(data) {
+  const [files, text] = [[...data.files], data.getData("text/plain").trim()];
+  const isNames = text.split(/[\r\n]+/).every((line) => files.some(({ name }) => name && line.endsWith(name)));
+  return !text || isNames ? files : [];
+}
 
 /**
  * @param {HTMLElement} root The thread's element.
@@ -20,6 +30,7 @@ export function composer(root, chat, conversation, sent) {
   const field = find(form, "textarea", HTMLTextAreaElement);
   const picker = find(form, "[type=file]", HTMLInputElement);
   const context = find(form, ".context", HTMLElement);
+  const names = suggestions(field, chat, conversation);
   /** @type {{mode: "reply" | "edit", item: Item} | undefined} */
   let target;
 
@@ -47,23 +58,27 @@ export function composer(root, chat, conversation, sent) {
     if (target?.item.state === "erased") return setTarget(undefined);
     context.hidden = !target;
     const { from = chat.me } = target?.item ?? {};
-    const reply = from === chat.me ? "Reply" : `Reply to ${chat.author(from)}`;
-    setText(find(context, "strong", HTMLElement), target?.mode === "edit" ? "Edit message" : reply);
+    const reply = from === chat.me ? t`Reply` : t`Reply to ${chat.author(from)}`;
+    setText(find(context, "strong", HTMLElement), target?.mode === "edit" ? t`Edit message` : reply);
     setText(find(context, "span", HTMLElement), target ? excerpt(target.item) : "");
+    // A draft is filled in before the field has a size.
+    if (field.value && !field.style.height) resize();
+    names.draw();
   }
 
-  /** @param {{text?: string, file?: File}} content */
-  function send(content) {
-    chat.send(conversation, { ...content, replyTo: target?.mode === "reply" ? target.item.mid : undefined });
-    if (target?.mode === "reply") setTarget(undefined);
+  /** @param {string | undefined} text @param {File} [file] */
+  function send(text, file) {
+    const replyTo = target?.mode === "reply" ? target.item.mid : undefined;
+    chat.send(conversation, { text, file, replyTo, mentions: mentionsIn(text ?? "", chat, conversation) });
+    if (replyTo) setTarget(undefined);
     sent();
   }
 
-  /** @param {Event} event @param {FileList | null | undefined} files */
-  function sendFiles(event, files) {
-    if (!files?.length) return;
+  /** @param {Event} event @param {File[]} files */
+  function offerFiles(event, files) {
+    if (files.length === 0) return;
     event.preventDefault();
-    if (!form.hidden) for (const file of files) send({ file });
+    if (!form.hidden) attempt(panels().then(({ previewFiles }) => previewFiles(files, send)));
   }
 
   onSubmit(form, async () => {
@@ -77,19 +92,22 @@ export function composer(root, chat, conversation, sent) {
     } else if (text) {
       thread.draft = "";
       fill("");
-      send({ text });
+      send(text);
     }
   });
   field.addEventListener("input", () => {
     resize();
+    names.draw();
     if (target?.mode === "edit") return;
     thread.draft = field.value;
+    chat.save();
     if (field.value && conversation.account !== chat.me) chat.client.sendTyping(conversation);
   });
   field.addEventListener("keydown", (event) => {
-    if (event.isComposing) return;
+    if (isComposing(event)) return;
+    if (names.handle(event)) return event.preventDefault();
     const last = thread.items.findLast(({ from, state }) => from === chat.me && state === "sent");
-    if (event.key === "Enter" && !event.shiftKey) form.requestSubmit();
+    if (isSendKey(event)) form.requestSubmit();
     else if (event.key === "Escape" && target) setTarget(undefined);
     else if (event.key === "ArrowUp" && !field.value && last) setTarget({ mode: "edit", item: last });
     else return;
@@ -98,12 +116,15 @@ export function composer(root, chat, conversation, sent) {
   find(context, "button", HTMLElement).addEventListener("click", () => setTarget(undefined));
   find(form, ".attach", HTMLElement).addEventListener("click", () => picker.click());
   picker.addEventListener("change", (event) => {
-    sendFiles(event, picker.files);
+    offerFiles(event, [...(picker.files ?? [])]);
     picker.value = "";
   });
-  field.addEventListener("paste", (event) => sendFiles(event, event.clipboardData?.files));
+  field.addEventListener(
+    "paste",
+    (event) => event.clipboardData && offerFiles(event, pastedFiles(event.clipboardData)),
+  );
   root.addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
-  root.addEventListener("drop", (event) => sendFiles(event, event.dataTransfer?.files));
+  root.addEventListener("drop", (event) => offerFiles(event, [...(event.dataTransfer?.files ?? [])]));
   fill(thread.draft);
 
   return { form, field, draw, setTarget };

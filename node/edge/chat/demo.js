@@ -1,8 +1,21 @@
 // The demo for first-time visitors: two ordinary clients side by side, with the messenger's own thread view.
 
-import { announce, byId, drawAvatar, element, find, keepFocus, onSubmit, setText, template, toast } from "./dom.js";
+import {
+  announce,
+  byId,
+  drawAvatar,
+  element,
+  find,
+  isSendKey,
+  keepFocus,
+  onSubmit,
+  setText,
+  template,
+  toast,
+} from "./dom.js";
 import { attempt, describe } from "./errors.js";
 import { loggedSocket } from "./frames_view.js";
+import { t } from "./i18n.js";
 import { languagesView } from "./languages.js";
 import { createChat } from "./login.js";
 import { register, TimError } from "./sdk/index.js";
@@ -17,7 +30,7 @@ const LOOPBACK = ["localhost", "127.0.0.1", "[::1]"];
 
 /** One user's half of the demo. Until `attach`, it has a composer that is not connected to a client. */
 class Pane {
-  state = element("p", { className: "state", role: "status" }, "connects when you write");
+  state = element("p", { className: "state", role: "status" }, t`connects when you write`);
   #placeholder = template("thread");
   field = find(this.#placeholder, "textarea", HTMLTextAreaElement);
   /** Messages written before the accounts exist. @type {string[]} */
@@ -44,10 +57,10 @@ class Pane {
     for (const control of this.#placeholder.querySelectorAll(".scroller > *, .attach")) control.remove();
     find(this.#placeholder, ".scroller", HTMLElement).removeAttribute("tabindex");
     const form = find(this.#placeholder, "form", HTMLFormElement);
-    this.field.ariaLabel = `Message as ${name}`;
+    this.field.ariaLabel = t`Message as ${name}`;
     this.field.addEventListener("input", start);
     this.field.addEventListener("keydown", (event) => {
-      if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+      if (!isSendKey(event)) return;
       event.preventDefault();
       form.requestSubmit();
     });
@@ -62,12 +75,13 @@ class Pane {
   watch({ client }) {
     client.on("state", async ({ state, error }) => {
       if (state === "reconnecting") this.#lostAt ||= performance.now();
-      if (state !== "online") return setText(this.state, state === "closed" && error ? describe(error) : `${state}…`);
-      const outage = this.#lostAt ? `, back after ${((performance.now() - this.#lostAt) / 1000).toFixed(1)} s` : "";
+      if (state === "closed") return setText(this.state, error ? describe(error) : t`offline`);
+      if (state !== "online") return setText(this.state, state === "connecting" ? t`connecting…` : t`reconnecting…`);
+      const outage = this.#lostAt ? t`, back after ${((performance.now() - this.#lostAt) / 1000).toFixed(1)} s` : "";
       this.#lostAt = 0;
       const node = await checkServer(client.server);
       if (client.state !== "online") return;
-      setText(this.state, `online at ${node}${outage}`);
+      setText(this.state, t`online at ${node}` + outage);
       for (const each of document.querySelectorAll(".node-name")) setText(each, node);
     });
   }
@@ -79,7 +93,7 @@ class Pane {
   attach(chat, account) {
     const hadFocus = document.activeElement === this.field;
     chat.thread({ account }).draft = this.field.value;
-    const view = new ThreadView(chat, { account }, `as ${this.name}`);
+    const view = new ThreadView(chat, { account }, { author: this.name });
     this.#placeholder.replaceWith(view.node);
     if (hadFocus) view.field.focus();
     chat.on = { change: () => keepFocus(() => view.draw()), notice: toast, message: announce };
@@ -135,6 +149,8 @@ export function demoView(signal) {
       const recover = (/** @type {unknown} */ error) =>
         error instanceof TimError && error.kind === "rejected" ? createAccounts() : Promise.reject(error);
       await (saved ? logIn(saved).catch(recover) : createAccounts());
+      // A list from before the friendship would hide the composer.
+      await Promise.all(chats.map(({ client }) => client.syncConversations()));
       signal.throwIfAborted();
       for (const [index, chat] of chats.entries()) {
         const view = panes[index]?.attach(chat, chats[1 - index]?.me ?? "");
@@ -156,7 +172,7 @@ export function demoView(signal) {
         await encryption.create(await encryption.generateRecoveryKey(), "demo");
     }
     for (const [index, chat] of chats.entries()) await chat.encrypt({ account: chats[1 - index]?.me ?? "" });
-    setText(byId("demo-encrypt"), "New messages are end-to-end encrypted. The protocol frames show the ciphertext.");
+    setText(byId("demo-encrypt"), t`New messages are end-to-end encrypted. The protocol frames show the ciphertext.`);
   }
 
   find(byId("demo-encrypt"), "button", HTMLElement).addEventListener("click", () => attempt(encrypt()));

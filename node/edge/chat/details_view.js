@@ -4,7 +4,8 @@ import { confirmed, showMenu } from "./dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, icon, keyedList, render, setText, toast } from "./dom.js";
 import { compareFingerprints, encryptChat } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
-import { invitation } from "./navigation.js";
+import { t } from "./i18n.js";
+import { invitation, select } from "./navigation.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
@@ -19,9 +20,9 @@ const MUTE_SECONDS = 3600;
 /** Why a member of an encrypted room cannot read new messages. */
 const ACCESS = {
   granted: "",
-  notAdmitted: "Not admitted",
-  identityChanged: "Fingerprint changed",
-  noKeys: "No encryption keys",
+  notAdmitted: t`Not admitted`,
+  identityChanged: t`Fingerprint changed`,
+  noKeys: t`No encryption keys`,
 };
 
 export class DetailsView {
@@ -86,6 +87,7 @@ export class DetailsView {
       room === undefined
         ? [...this.#encryptionActions(account ?? "", summary), ...this.#contactActions(account ?? "", summary)]
         : this.#roomActions(room, summary);
+    actions.splice(actions.findLastIndex(({ danger }) => !danger) + 1, 0, ...this.#listActions(summary));
     render(byId("actions"), [subject, actions], () =>
       actions.map(({ label, run, danger }) => button(label, run, { className: danger ? "danger" : "" })),
     );
@@ -133,71 +135,96 @@ export class DetailsView {
   }
 
   /** @param {ConversationSummary} summary @returns {Switch[]} */
-  #switches({ key, conversation, pinned, muted, moderator, closed, historyHidden }) {
+  #switches({ key, conversation, pinned, muted, moderator, closed, historyHidden, announcement }) {
     const [chat, { room = "" }] = [this.#chat, conversation];
     /** @param {{pinned?: boolean, muted?: boolean}} change */
     const prefer = (change) => chat.apply(chat.client.setPreferences(conversation, change));
-    /** @param {{closed?: boolean, historyHidden?: boolean}} change */
+    /** @param {{closed?: boolean, historyHidden?: boolean, announcement?: boolean}} change */
     const configure = (change) => chat.apply(chat.client.configureRoom(room, change));
     /** @type {Switch[]} */
     const switches = [
-      { label: "Pin to the top", checked: pinned, set: (pinned) => prefer({ pinned }) },
-      { label: "Mute notifications", checked: muted, set: (muted) => prefer({ muted }) },
-      { label: "Hide history from new members", checked: historyHidden, set: (on) => configure({ historyHidden: on }) },
-      { label: "Close the room", checked: closed, set: (closed) => configure({ closed }) },
+      { label: t`Pin to the top`, checked: pinned, set: (pinned) => prefer({ pinned }) },
+      { label: t`Mute notifications`, checked: muted, set: (muted) => prefer({ muted }) },
+      {
+        label: t`Hide history from new members`,
+        checked: historyHidden,
+        set: (on) => configure({ historyHidden: on }),
+      },
+      { label: t`Close the room`, checked: closed, set: (closed) => configure({ closed }) },
+      { label: t`Only managers can write`, checked: announcement, set: (on) => configure({ announcement: on }) },
     ];
-    return switches.slice(0, moderator ? 4 : key ? 2 : 0);
+    return switches.slice(0, moderator ? (chat.isAddress ? 4 : 5) : key ? 2 : 0);
+  }
+
+  /** @param {ConversationSummary} summary @returns {Action[]} */
+  #listActions({ key, conversation, preview }) {
+    const { client } = this.#chat;
+    const hide = this.#action(t`Hide chat`, () => client.hide(conversation).then(() => select()), {
+      done: t`The chat is hidden until its next message.`,
+    });
+    const question = t`Clear this chat's history on all your devices? Others keep it. This cannot be undone.`;
+    const clear = this.#action(t`Clear history`, () => client.clearHistory(conversation), { question });
+    return key ? [hide, ...(preview ? [clear] : [])] : [];
   }
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
   #encryptionActions(account, summary) {
-    const rename = { label: "Set a private name", run: () => attempt(this.#forms.nameContact(account)) };
+    const rename = { label: t`Set a private name`, run: () => attempt(this.#forms.nameContact(account)) };
     if (this.#chat.isAddress) return [rename];
     if (this.#chat.keys.isEncrypted(summary))
       return account === this.#chat.me ? [] : [this.#compareAction(account), rename];
     if (summary.contact !== "friend" && summary.contact !== "self") return [];
-    return [{ label: "Encrypt this chat", run: () => attempt(encryptChat(this.#chat, { account })) }];
+    return [{ label: t`Encrypt this chat`, run: () => attempt(encryptChat(this.#chat, { account })) }];
   }
 
   /** @param {string} account @returns {Action} */
   #compareAction(account) {
     const run = () => attempt(compareFingerprints(this.#chat, account).then(() => this.#fetchRoom()));
-    return { label: "Compare fingerprints", run };
+    return { label: t`Compare fingerprints`, run };
   }
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
   #contactActions(account, { contact }) {
     const [{ client }, name] = [this.#chat, this.#chat.people.name(account)];
     const remove = () => client.removeFriend(account);
-    const block = this.#action("Block", () => client.block(account), { question: `Block ${name}?` });
+    const block = this.#action(t`Block`, () => client.block(account), { question: t`Block ${name}?` });
     if (contact === "self") return [];
-    if (contact === "blocked") return [this.#action("Unblock", remove)];
-    if (contact === "friend") return [this.#action("Remove friend", remove, { question: `Remove ${name}?` }), block];
-    return [{ label: "Add friend", run: () => this.#forms.addFriend(account) }, block];
+    if (contact === "blocked") return [this.#action(t`Unblock`, remove)];
+    if (contact === "friend") return [this.#action(t`Remove friend`, remove, { question: t`Remove ${name}?` }), block];
+    return [{ label: t`Add friend`, run: () => this.#forms.addFriend(account) }, block];
   }
 
   /** @param {string} room @param {ConversationSummary} summary @returns {Action[]} */
-  #roomActions(room, { moderator, topic, encrypted }) {
+  #roomActions(room, { moderator, encrypted }) {
     const [{ client, me, isAddress }, { founder, gtype, members }] = [this.#chat, this.#room];
     /** @type {Action[]} */
-    const actions = isAddress
-      ? []
-      : [{ label: "Copy invitation link", run: async () => toast(await copyLink(invitation("join", room))) }];
-    if (encrypted ? founder === me : moderator || gtype === 2) {
-      actions.push({ label: "Add a member", run: () => this.#forms.addMember(room, () => this.#fetchRoom()) });
+    const actions = [];
+    if (moderator && !encrypted && !isAddress) {
+      actions.push(
+        { label: t`Create an invitation link`, run: () => this.#forms.createLink(room) },
+        this.#action(t`Revoke all invitation links`, () => client.revokeLinks(room), {
+          done: t`The links no longer work.`,
+        }),
+      );
     }
-    if (moderator) actions.push({ label: "Rename", run: () => this.#forms.renameRoom(room, topic) });
+    const copy = async () => toast(await copyLink(invitation("join", room)));
+    if (!isAddress) actions.push({ label: gtype === 2 ? t`Copy link` : t`Copy link for join requests`, run: copy });
+    if (encrypted ? founder === me : moderator || gtype === 2) {
+      actions.push({ label: t`Add a member`, run: () => this.#forms.addMember(room, () => this.#fetchRoom()) });
+    }
+    if (moderator) actions.push({ label: t`Name and picture`, run: () => this.#forms.editRoom(room) });
     if (founder === undefined) return actions;
-    const leave = { question: "Leave this room?", done: "You have left the room." };
-    const dissolve = { question: "Delete this room and its history?", done: "The room was deleted." };
+    const leave = { question: t`Leave this room?`, done: t`You have left the room.` };
+    const dissolve = { question: t`Delete this room and its history?`, done: t`The room was deleted.` };
     const remedy = encrypted
-      ? "Remove all members first."
-      : "Make another member the owner first, or remove all members.";
-    const explain = () => toast(`You own this room. ${remedy}`);
-    if (founder !== me) actions.push(this.#action("Leave room", () => client.leaveRoom(room), leave));
+      ? t`Remove all members first.`
+      : t`Make another member the owner first, or remove all members.`;
+    const explain = () => toast(t`You own this room. ${remedy}`);
+    if (founder !== me) actions.push(this.#action(t`Leave room`, () => client.leaveRoom(room), leave));
     else if (isAddress) return actions;
-    else if (members.length === 1) actions.push(this.#action("Delete room", () => client.dissolveRoom(room), dissolve));
-    else actions.push({ label: "Leave room…", run: explain, danger: true });
+    else if (members.length === 1)
+      actions.push(this.#action(t`Delete room`, () => client.dissolveRoom(room), dissolve));
+    else actions.push({ label: t`Leave room…`, run: explain, danger: true });
     return actions;
   }
 
@@ -212,28 +239,28 @@ export class DetailsView {
         const actions = rank(chat.me) > rank(account) ? this.#memberActions(room, account, encrypted) : [];
         const problem = ACCESS[this.#access.get(account) ?? "granted"];
         if (problem && founder === chat.me) {
-          actions.unshift(this.#action("Admit", () => chat.client.encryption.admit(room, [account])));
+          actions.unshift(this.#action(t`Admit`, () => chat.client.encryption.admit(room, [account])));
         }
         if (encrypted && !chat.isAddress && account !== chat.me) actions.unshift(this.#compareAction(account));
-        return { account, note: problem || (["", "Manager", "Owner"][rank(account)] ?? ""), actions };
+        return { account, note: problem || (["", t`Manager`, t`Owner`][rank(account)] ?? ""), actions };
       }),
     );
-    const count = shown.length < members.length ? `${shown.length} of ${members.length}` : members.length;
-    setText(byId("members-title"), members.length > 0 ? `Members (${count})` : "Members");
+    const count = shown.length < members.length ? t`${shown.length} of ${members.length}` : members.length;
+    setText(byId("members-title"), members.length > 0 ? t`Members (${count})` : t`Members`);
 
     const applicants = chat.applicants(room).map(({ account, text }) => {
       /** @param {Promise<void>} response Another manager may have responded already, so a failure also ends the request. */
       const respond = (response) =>
         response.finally(() => chat.client.state === "online" && chat.setApplicant(room, account));
-      const accept = this.#action("Accept", () => respond(chat.client.addMember(room, account)));
-      const decline = this.#action("Decline", () => respond(chat.client.rejectJoin(room, account)));
+      const accept = this.#action(t`Accept`, () => respond(chat.client.addMember(room, account)));
+      const decline = this.#action(t`Decline`, () => respond(chat.client.rejectJoin(room, account)));
       return { account, note: text, actions: [accept, decline], inline: true };
     });
     this.#drawPeople.applicants(applicants);
     byId("applicants-title").hidden = applicants.length === 0;
 
     const bans = (moderator ? banned.slice(0, MEMBERS_SHOWN_MAX) : []).map((account) => {
-      const addBack = this.#action("Add back", () => chat.client.addMember(room, account));
+      const addBack = this.#action(t`Add back`, () => chat.client.addMember(room, account));
       return { account, note: "", actions: [addBack], inline: true };
     });
     this.#drawPeople.banned(bans);
@@ -246,23 +273,23 @@ export class DetailsView {
     const [name, isManager] = [people.name(account), managers.includes(account)];
     const toggled = isManager ? managers.filter((each) => each !== account) : [...managers, account];
     const ownersActions = [
-      this.#action(isManager ? "Dismiss as manager" : "Make manager", () =>
+      this.#action(isManager ? t`Dismiss as manager` : t`Make manager`, () =>
         client.updateRoom(room, { managers: toggled }),
       ),
-      this.#action("Make owner", () => client.updateRoom(room, { founder: account }), {
-        question: `Make ${name} the owner? You become a manager.`,
+      this.#action(t`Make owner`, () => client.updateRoom(room, { founder: account }), {
+        question: t`Make ${name} the owner? You become a manager.`,
       }),
     ];
     return [
-      this.#action("Mute for 1 hour", () => client.muteMember(room, account, MUTE_SECONDS), {
-        done: `${name} is muted.`,
+      this.#action(t`Mute for 1 hour`, () => client.muteMember(room, account, MUTE_SECONDS), {
+        done: t`${name} is muted.`,
       }),
-      this.#action("Unmute", () => client.muteMember(room, account, 0), { done: `${name} can write again.` }),
+      this.#action(t`Unmute`, () => client.muteMember(room, account, 0), { done: t`${name} can write again.` }),
       // An encrypted room cannot change its owner.
       ...(founder === me && !this.#chat.isAddress ? ownersActions.slice(0, encrypted ? 1 : 2) : []),
-      this.#action("Remove", () => client.removeMember(room, account), { question: `Remove ${name} from the room?` }),
-      this.#action("Ban", () => client.removeMember(room, account, { ban: true }), {
-        question: `Ban ${name} from the room?`,
+      this.#action(t`Remove`, () => client.removeMember(room, account), { question: t`Remove ${name} from the room?` }),
+      this.#action(t`Ban`, () => client.removeMember(room, account, { ban: true }), {
+        question: t`Ban ${name} from the room?`,
       }),
     ];
   }
@@ -299,11 +326,11 @@ function personRow(chat) {
   function update({ account, note, actions, inline }) {
     const shown = chat.people.name(account);
     current = actions;
-    drawAvatar(avatar, { id: account, name: shown, online: chat.people.online.has(account) });
-    setText(name, account === chat.me ? `${shown} (you)` : shown);
+    drawAvatar(avatar, { ...chat.people.subject(account), online: chat.people.online.has(account) });
+    setText(name, account === chat.me ? t`${shown} (you)` : shown);
     name.title = account;
     setText(detail, note);
-    more.ariaLabel = `Manage ${shown}`;
+    more.ariaLabel = t`Manage ${shown}`;
     render(controls, [shown, actions.length], () => {
       if (!inline) return actions.length > 0 ? [more] : [];
       return actions.map(({ label }, index) =>

@@ -2,6 +2,7 @@
 
 import { arrowKeys, button, byId, element, icon, onSubmit, setText } from "./dom.js";
 import { describe } from "./errors.js";
+import { t } from "./i18n.js";
 
 /** @typedef {{label: string, run: () => unknown, danger?: boolean, pressed?: boolean}} Action */
 /**
@@ -10,6 +11,7 @@ import { describe } from "./errors.js";
  * @property {string} label
  * @property {string} [value]
  * @property {boolean} [optional]
+ * @property {number} [maxLength]
  * @property {boolean} [checkbox]
  * @property {boolean} [required] For a checkbox.
  * @property {string} [password] The `autocomplete` value of a password field.
@@ -31,13 +33,21 @@ function show(className, label, ...children) {
   return dialog;
 }
 
+/** Shows content under a title bar. @param {string} title @param {...Node} children */
+export function showSheet(title, ...children) {
+  const close = button(icon("close"), () => dialog.close(), { className: "icon", ariaLabel: t`Close` });
+  const bar = element("div", { className: "bar" }, element("h2", {}, title), close);
+  const dialog = show("sheet", title, bar, element("div", { className: "fields" }, ...children));
+  return dialog;
+}
+
 /**
  * @param {string} question
  * @param {string} label The confirming button.
  * @returns {Promise<boolean>}
  */
 export function confirmed(question, label) {
-  const [no, yes] = [element("button", {}, "Cancel"), element("button", { value: "yes", className: "danger" }, label)];
+  const [no, yes] = [element("button", {}, t`Cancel`), element("button", { value: "yes", className: "danger" }, label)];
   const buttons = element("p", { className: "buttons" }, no, yes);
   const form = element("form", { method: "dialog", className: "fields" }, element("p", {}, question), buttons);
   const dialog = show("", question, form);
@@ -51,18 +61,20 @@ export function confirmed(question, label) {
  * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
 export function showForm({ title, label, fields, content = [], context, danger }, submit) {
-  const labels = fields.map(({ name, label, value = "", optional, checkbox, required = false, password }) => {
-    if (checkbox) {
-      return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox", required }));
-    }
-    const properties = { name, value, required: !optional, maxLength: 400, autocapitalize: "none", spellcheck: false };
-    const field = element("input", properties);
-    if (password) Object.assign(field, { type: "password", autocomplete: password });
-    return element("label", {}, label, field);
-  });
+  const labels = fields.map(
+    ({ name, label, value = "", optional, checkbox, required = false, password, maxLength = 400 }) => {
+      if (checkbox) {
+        return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox", required }));
+      }
+      const properties = { name, value, required: !optional, maxLength, autocapitalize: "none", spellcheck: false };
+      const field = element("input", properties);
+      if (password) Object.assign(field, { type: "password", autocomplete: password });
+      return element("label", {}, label, field);
+    },
+  );
   const error = element("p", { className: "error", role: "alert" });
   const ok = element("button", { className: danger ? "danger" : "primary" }, label);
-  const cancel = button("Cancel", () => dialog.close());
+  const cancel = button(t`Cancel`, () => dialog.close());
   const buttons = element("p", { className: "buttons" }, cancel, ok);
   const form = element("form", { className: "fields", autocomplete: "off" }, element("h2", {}, title));
   form.append(...content, ...labels, error, buttons);
@@ -104,7 +116,7 @@ export function showMenu(anchor, actions, reactions = []) {
   const row = element("div", { className: "emoji", hidden: reactions.length === 0 }, ...reactions.map(choice));
   const options = element("div", { className: "options" }, ...actions.map(choice));
   const { left, top, bottom } = anchor.getBoundingClientRect();
-  const dialog = show("menu", anchor.ariaLabel ?? "Actions", row, options);
+  const dialog = show("menu", anchor.ariaLabel ?? t`Actions`, row, options);
   const { offsetWidth: width, offsetHeight: height } = dialog;
   const y = bottom + height + MENU_MARGIN_PX < innerHeight ? bottom : Math.max(MENU_MARGIN_PX, top - height);
   dialog.style.setProperty("--x", `${Math.min(left, innerWidth - width - MENU_MARGIN_PX)}px`);
@@ -118,7 +130,7 @@ export function showMenu(anchor, actions, reactions = []) {
  * @param {string} name
  */
 export function showPicture(url, name) {
-  const close = button(icon("close"), () => dialog.close(), { className: "icon", ariaLabel: "Close" });
+  const close = button(icon("close"), () => dialog.close(), { className: "icon", ariaLabel: t`Close` });
   const dialog = show("viewer", name, close, element("img", { src: url, alt: name }));
   dialog.addEventListener("click", () => dialog.close());
 }

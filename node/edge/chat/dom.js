@@ -1,9 +1,12 @@
 // DOM helpers. Strings always become text nodes, never markup.
 
+import { t } from "./i18n.js";
+
 const SVG = "http://www.w3.org/2000/svg";
 const TOAST_MS = 6000;
 const DOWNLOAD_MS = 60_000;
 const AVATAR_COLOURS = 7;
+const IME_KEY_CODE = 229;
 
 /**
  * @template {Element} T
@@ -69,15 +72,20 @@ export const colourOf = (id) =>
   `colour-${[...id].reduce((sum, character) => (sum * 31 + character.charCodeAt(0)) >>> 0, 0) % AVATAR_COLOURS}`;
 
 /**
- * Draws an initial or an icon into `target`.
+ * Draws a picture, an icon or an initial into `target`.
  * @param {HTMLElement} target
- * @param {{id: string, name: string, symbol?: string, online?: boolean}} subject
+ * @param {{id: string, name: string, symbol?: string, picture?: string, online?: boolean}} subject
  */
-export function drawAvatar(target, { id, name, symbol, online }) {
+export function drawAvatar(target, { id, name, symbol, picture, online }) {
   target.className = `avatar ${colourOf(id)}${online ? " online" : ""}`;
   target.ariaHidden = "true";
   const [initial = ""] = name.trim();
-  render(target, [symbol, initial], () => [symbol ? icon(symbol) : initial.toUpperCase()]);
+  render(target, [symbol, initial, picture], () => {
+    const plain = symbol ? icon(symbol) : initial.toUpperCase();
+    if (!picture) return [plain];
+    const image = element("img", { src: picture, alt: "", onerror: () => image.replaceWith(plain) });
+    return [image];
+  });
 }
 
 /**
@@ -156,6 +164,7 @@ export function keepFocus(change) {
 export function arrowKeys(root, selector) {
   root.addEventListener("keydown", (event) => {
     if (event.key !== "ArrowDown" && event.key !== "ArrowUp") return;
+    if (isComposing(event)) return;
     const all = [...root.querySelectorAll(selector)].filter((each) => each.checkVisibility());
     const index = document.activeElement ? all.indexOf(document.activeElement) : -1;
     const next = all[index + (event.key === "ArrowDown" ? 1 : -1)];
@@ -175,6 +184,16 @@ export function onSubmit(form, action) {
     action(event);
   });
 }
+
+/** Whether the key belongs to an input method. Safari ends the composition before it reports the key. @param {KeyboardEvent} event */
+export const isComposing = (event) => event.isComposing || event.keyCode === IME_KEY_CODE;
+
+/** A touch keyboard has no Shift+Enter, so its Enter starts a new line. @param {KeyboardEvent} event */
+export const isSendKey = (event) =>
+  event.key === "Enter" &&
+  !event.shiftKey &&
+  !isComposing(event) &&
+  (event.ctrlKey || event.metaKey || !matchMedia("(pointer: coarse)").matches);
 
 /** Notifies screen readers only. @param {string} text */
 export function announce(text) {
@@ -201,9 +220,9 @@ export function saveFile(blob, name) {
 export async function copyLink(link) {
   try {
     await navigator.clipboard.writeText(link);
-    return "The link is copied.";
+    return t`The link is copied.`;
   } catch {
     // The clipboard needs HTTPS.
-    return `Copy this link: ${link}`;
+    return t`Copy this link: ${link}`;
   }
 }

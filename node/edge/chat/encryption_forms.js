@@ -2,12 +2,13 @@
 
 import { confirmed, showForm } from "./dialogs.js";
 import { button, element, saveFile, toast } from "./dom.js";
+import { t } from "./i18n.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Conversation } from "./sdk/index.js" */
 
 const DEVICE_NAME = "chat page";
-export const RECOVERY_FIELD = { name: "key", label: "Recovery key" };
+export const RECOVERY_FIELD = { name: "key", label: t`Recovery key` };
 
 /** @param {string} text */
 const paragraph = (text) => element("p", {}, text);
@@ -30,13 +31,13 @@ export async function createIdentity(chat, action, next) {
   const download = () => saveFile(new Blob([`${key}\n`]), "timcluster.recovery");
   const content = [
     paragraph(
-      "This is your recovery key. You need it to read your encrypted chats on another device. The server cannot restore it.",
+      t`This is your recovery key. You need it to read your encrypted chats on another device. The server cannot restore it.`,
     ),
     code(key, "recovery"),
-    button("Download", download),
+    button(t`Download`, download),
   ];
-  const fields = [{ name: "saved", label: "I have saved it in a safe place", checkbox: true, required: true }];
-  const form = { title: "Save your recovery key", label: action === "create" ? "Set up" : "Reset", content, fields };
+  const fields = [{ name: "saved", label: t`I have saved it in a safe place`, checkbox: true, required: true }];
+  const form = { title: t`Save your recovery key`, label: action === "create" ? t`Set up` : t`Reset`, content, fields };
   return showForm(form, async () => {
     await chat.changeKeys(chat.client.encryption[action](key, DEVICE_NAME));
     await next?.(key);
@@ -45,9 +46,8 @@ export async function createIdentity(chat, action, next) {
 
 /** @param {Chat} chat */
 export async function resetIdentity(chat) {
-  const question =
-    "Replace your encryption identity? Devices without your old keys cannot read earlier encrypted messages, and your contacts must accept the change.";
-  return (await confirmed(question, "Continue")) && createIdentity(chat, "reset");
+  const question = t`Replace your encryption identity? Devices without your old keys cannot read earlier encrypted messages, and your contacts must accept the change.`;
+  return (await confirmed(question, t`Continue`)) && createIdentity(chat, "reset");
 }
 
 /** Sets encryption up on this device if necessary. Resolves to false if the user cancels. @param {Chat} chat */
@@ -55,8 +55,8 @@ export async function prepareDevice(chat) {
   const status = await chat.keys.refresh();
   if (status === "ready") return true;
   if (status === "notSetUp" && !chat.isAddress) return createIdentity(chat, "create");
-  const content = [paragraph("Enter the recovery key that you saved when you set up encryption.")];
-  return showForm({ title: "Add this device", label: "Add", content, fields: [RECOVERY_FIELD] }, (value) =>
+  const content = [paragraph(t`Enter the recovery key that you saved when you set up encryption.`)];
+  return showForm({ title: t`Add this device`, label: t`Add`, content, fields: [RECOVERY_FIELD] }, (value) =>
     chat.changeKeys(chat.client.encryption[chat.isAddress ? "setUpAddress" : "addDevice"](value("key"), DEVICE_NAME)),
   );
 }
@@ -66,8 +66,8 @@ export async function prepareDevice(chat) {
  * @param {string} id
  */
 export function removeKeyDevice(chat, id) {
-  const content = [paragraph("The device is logged out and cannot read new encrypted messages.")];
-  return showForm({ title: "Remove the device", label: "Remove", content, fields: [RECOVERY_FIELD] }, (value) =>
+  const content = [paragraph(t`The device is logged out and cannot read new encrypted messages.`)];
+  return showForm({ title: t`Remove the device`, label: t`Remove`, content, fields: [RECOVERY_FIELD] }, (value) =>
     chat.client.encryption.removeDevice(value("key"), id),
   );
 }
@@ -78,8 +78,8 @@ export function removeKeyDevice(chat, id) {
  */
 export async function encryptChat(chat, conversation) {
   if (!(await prepareDevice(chat))) return;
-  const question = "Encrypt new messages in this chat end to end? This cannot be undone.";
-  if (await confirmed(question, "Encrypt")) await chat.encrypt(conversation);
+  const question = t`Encrypt new messages in this chat end to end? This cannot be undone.`;
+  if (await confirmed(question, t`Encrypt`)) await chat.encrypt(conversation);
 }
 
 /**
@@ -90,20 +90,20 @@ export async function encryptChat(chat, conversation) {
 export async function compareFingerprints(chat, account) {
   if (!(await prepareDevice(chat))) return;
   const [identity, name, { encryption }] = [await chat.keys.identity(account), chat.people.name(account), chat.client];
-  if (!identity) return toast(`${name} has not set up encryption.`);
+  if (!identity) return toast(t`${name} has not set up encryption.`);
   const { fingerprint, trust } = identity;
   const advice = {
-    unverified: `Compare both fingerprints with ${name}, in person or in a call.`,
-    verified: `You have verified ${name}.`,
-    changed: `${name} has a new fingerprint. They may have reset their keys, or someone may be impersonating them. Ask them over another channel.`,
+    unverified: t`Compare both fingerprints with ${name}, in person or in a call.`,
+    verified: t`You have verified ${name}.`,
+    changed: t`${name} has a new fingerprint. They may have reset their keys, or someone may be impersonating them. Ask them over another channel.`,
   }[trust];
   const content = [
     paragraph(advice),
     element("div", {}, element("h3", {}, name), code(fingerprint, "their-fingerprint")),
-    element("div", {}, element("h3", {}, "You"), code(chat.keys.fingerprint ?? "", "my-fingerprint")),
+    element("div", {}, element("h3", {}, t`You`), code(chat.keys.fingerprint ?? "", "my-fingerprint")),
   ];
-  const label = trust === "changed" ? "Accept the change" : "They match";
-  await showForm({ title: "Fingerprints", label, content, fields: [] }, async () => {
+  const label = trust === "changed" ? t`Accept the change` : t`They match`;
+  await showForm({ title: t`Fingerprints`, label, content, fields: [] }, async () => {
     await chat.changeKeys(encryption[trust === "changed" ? "accept" : "verify"](account, fingerprint));
     await chat.keys.identity(account);
   });

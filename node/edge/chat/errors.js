@@ -1,46 +1,76 @@
 // Turns errors into sentences for users. The codes follow in brackets, for `tim explain`.
 
 import { toast } from "./dom.js";
+import { language, t } from "./i18n.js";
 import { TimError } from "./sdk/index.js";
 
-/** Keys are a code, or a context and a code. Other errors show the server's own text. */
+/** Keys are a code, a context and a code, or a catalogue code. Other errors show the server's own text. */
 const SENTENCES = new Map([
-  ["login 4102", "The name or password is wrong, or the account is blocked."],
-  ["4106", "There is no account with this name or address."],
-  ["4108", "This room has been deleted."],
-  ["4117", "You are already friends."],
-  ["5103", "The database is unavailable. Try again later."],
-  ["5104", "The server is busy. Try again in a moment."],
-  ["login 4101", "This name is taken. Log in, or choose another name."],
-  ["login 4105", "The name or password is wrong, or the account is blocked."],
-  ["login 4111", "This account has just logged in elsewhere. Wait a few seconds and try again."],
-  ["login 4115", "Your session has expired. Log in again."],
-  ["friend 4105", "You cannot add this account, or your own."],
-  ["friend 4110", "This account has blocked you."],
-  ["direct 4105", "Only friends can message each other."],
-  ["join 4101", "You are already a member, or have just asked to join."],
-  ["join 4104", "There is no room with this ID."],
-  ["join 4106", "There is no room with this ID."],
-  ["join 4110", "You are banned from this room."],
-  ["member 4101", "This account is already a member."],
-  ["member 4110", "This account has blocked you or the room, or the room has banned you."],
-  ["password 4102", "The password is wrong."],
-  ["password 4105", "The password is wrong."],
-  ["stream 4104", "This is not a stream ID."],
-  ["stream 5101", "There is no such stream, or it has ended."],
+  ["login 4102", t`The name or password is wrong, or the account is blocked.`],
+  ["4106", t`There is no account with this name or address.`],
+  ["4108", t`This room has been deleted.`],
+  ["4117", t`You are already friends.`],
+  ["5103", t`The database is unavailable. Try again later.`],
+  ["5104", t`The server is busy. Try again in a moment.`],
+  ["login 4101", t`This name is taken. Log in, or choose another name.`],
+  ["login 4105", t`The name or password is wrong, or the account is blocked.`],
+  ["login 4111", t`This account has just logged in elsewhere. Wait a few seconds and try again.`],
+  ["login 4115", t`Your session has expired. Log in again.`],
+  ["friend 4105", t`You cannot add this account, or your own.`],
+  ["friend 4110", t`This account has blocked you.`],
+  ["direct 4105", t`Only friends can message each other.`],
+  ["join 4101", t`You are already a member, or have just asked to join.`],
+  ["join 4104", t`There is no room with this ID.`],
+  ["join 4106", t`There is no room with this ID.`],
+  ["join 4110", t`You are banned from this room.`],
+  ["member 4101", t`This account is already a member.`],
+  ["member 4110", t`This account has blocked you or the room, or the room has banned you.`],
+  ["link 4110", t`You are banned from this room.`],
+  ["pin 4111", t`A chat can have 10 pinned messages. Unpin one first.`],
+  ["TIM-P112", t`This server does not store files.`],
+  ["TIM-P132", t`The invitation has expired or was withdrawn. Ask for a new one.`],
+  ["password 4102", t`The password is wrong.`],
+  ["password 4105", t`The password is wrong.`],
+  ["stream 4104", t`This is not a stream ID.`],
+  ["stream 5101", t`There is no such stream, or it has ended.`],
 ]);
 
 /** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
 const ENCRYPTION = new Map([
-  ["peerNotSetUp", "This account has not set up encryption. Ask its owner to do so in the account settings."],
-  ["keysUnavailable", "This account's server is not responding. Try again later."],
-  ["identityChanged", "A contact's fingerprint has changed. Review it in the chat's details."],
+  ["peerNotSetUp", t`This account has not set up encryption. Ask its owner to do so in the account settings.`],
+  ["keysUnavailable", t`This account's server is not responding. Try again later.`],
+  ["identityChanged", t`A contact's fingerprint has changed. Review it in the chat's details.`],
   [
     "fingerprintMismatch",
-    "The fingerprint is not the one that the server has for this account. Compare them in person.",
+    t`The fingerprint is not the one that the server has for this account. Compare them in person.`,
   ],
-  ["notReady", "This device has no encryption keys. Add it in the account settings."],
+  ["notReady", t`This device has no encryption keys. Add it in the account settings.`],
 ]);
+
+/** Precedes the server's text, which is English, on a page in another language. */
+const SUMMARIES = new Map([
+  [4104, t`The request is invalid.`],
+  [4105, t`This is not allowed.`],
+  [4107, t`This server has turned that off.`],
+  [4109, t`It does not exist any more.`],
+  [4110, t`You are blocked.`],
+  [4111, t`A limit was reached.`],
+]);
+
+/** The SDK's explanations of the reasons that a user can act on, for translation. */
+const UNREADABLE = new Map([
+  ["unsupportedVersion", t`This message needs a newer client.`],
+  ["noKey", t`This message was not encrypted for you. It may predate your admission or an identity reset.`],
+  ["deviceNotReady", t`This device cannot read encrypted messages. Enter the recovery key.`],
+  ["identityChanged", t`The sender's identity has changed. Accept the new one to read this message.`],
+]);
+
+/** @param {string} summary @param {string} english */
+const withSummary = (summary, english) => (language === "en" ? english : `${summary} ${english}`);
+
+/** @param {{reason: string, explanation: string}} unreadable */
+export const whyUnreadable = ({ reason, explanation }) =>
+  UNREADABLE.get(reason) ?? withSummary(t`This message cannot be verified.`, explanation);
 
 /**
  * @param {unknown} error
@@ -49,16 +79,20 @@ const ENCRYPTION = new Map([
 export function describe(error, context) {
   if (!(error instanceof TimError)) return error instanceof Error ? error.message : String(error);
   if (error.kind === "loggedOut") {
-    return "You were logged out by a login elsewhere, a password change or an administrator.";
+    return t`You were logged out by a login elsewhere, a password change or an administrator.`;
   }
   if (error.code === undefined && (error.kind === "timeout" || error.kind === "disconnected")) {
-    return "The server is not responding. Check your connection and try again.";
+    return t`The server is not responding. Check your connection and try again.`;
   }
   const known =
-    ENCRYPTION.get(error.reason ?? "") ?? SENTENCES.get(`${context} ${error.code}`) ?? SENTENCES.get(`${error.code}`);
+    ENCRYPTION.get(error.reason ?? "") ??
+    SENTENCES.get(error.timCode ?? "") ??
+    SENTENCES.get(`${context} ${error.code}`) ??
+    SENTENCES.get(`${error.code}`);
   const text = error.message.slice(error.timCode?.length).trim();
   const codes = [error.code, error.timCode].filter(Boolean).join(" ");
-  return `${known ?? text.charAt(0).toUpperCase() + text.slice(1)}${codes && ` (${codes})`}`;
+  const summary = SUMMARIES.get(error.code ?? 0) ?? t`That did not work.`;
+  return `${known ?? withSummary(summary, text.charAt(0).toUpperCase() + text.slice(1))}${codes && ` (${codes})`}`;
 }
 
 /**

@@ -1,7 +1,9 @@
 // Formats times, sizes and message text. No DOM.
 
+import { t } from "./i18n.js";
+import { flatten, parse } from "./markup.js";
+
 const DAY_MS = 86_400_000;
-const LINK = /\bhttps?:\/\/[^\s<>"\p{Cf}]+/giu;
 
 export const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 export const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -16,7 +18,7 @@ const midnight = (time) => new Date(time).setHours(0, 0, 0, 0);
 export const daysAgo = (time) => Math.round((midnight(Date.now()) - midnight(time)) / DAY_MS);
 
 /** @param {number} time */
-export const dayLabel = (time) => ["Today", "Yesterday"][daysAgo(time)] ?? longDate.format(time);
+export const dayLabel = (time) => [t`Today`, t`Yesterday`][daysAgo(time)] ?? longDate.format(time);
 
 /** @param {number} time */
 export function listTime(time) {
@@ -32,27 +34,6 @@ export function fileSize(bytes) {
 
 /** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}, unreadable?: object}} message */
 export const excerpt = ({ text, attachment, unreadable }) =>
-  text?.slice(0, 200).replace(/\s+/g, " ") ||
+  flatten(parse(text?.slice(0, 200) ?? "")).replace(/\s+/g, " ") ||
   attachment?.name ||
-  (unreadable ? "Unreadable message" : "Message without text");
-
-/**
- * Splits text into plain parts and HTTP or HTTPS links. A link's text is its target, and one with a user name is
- * left as text, because the name can pose as the host.
- * @param {string} text
- * @returns {{text: string, isLink: boolean}[]}
- */
-export function splitLinks(text) {
-  const parts = [];
-  let end = 0;
-  for (const { 0: match, index } of text.matchAll(LINK)) {
-    const punctuation = match.includes("(") ? ".,;:!?']" : ".,;:!?'])";
-    let length = match.length;
-    while (punctuation.includes(match.charAt(length - 1))) length--;
-    const link = match.slice(0, length);
-    if (!URL.canParse(link) || new URL(link).username || new URL(link).password) continue;
-    parts.push({ text: text.slice(end, index), isLink: false }, { text: link, isLink: true });
-    end = index + length;
-  }
-  return [...parts, { text: text.slice(end), isLink: false }];
-}
+  (unreadable ? t`Unreadable message` : t`Message without text`);

@@ -1,6 +1,7 @@
 // The commands that run an example client against this server. `tim url --for LANGUAGE` prints the same ones.
 
 import { byId, element, find, setText } from "./dom.js";
+import { t } from "./i18n.js";
 
 const LANGUAGES = [
   { name: "JavaScript", folder: "javascript", once: "npm ci", run: "node client.mjs" },
@@ -22,7 +23,7 @@ export function languagesView(socket) {
       ...(once ? [once] : []),
       `${run} $URLS dave secret`,
       "",
-      "# in a second terminal, with the address that the first one prints",
+      t`# in a second terminal, with the address that the first one prints`,
       ...begin,
       `${run} $URLS carol secret DAVES-ADDRESS 10`,
     ];

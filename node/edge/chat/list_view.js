@@ -1,9 +1,10 @@
-// The sidebar: friend requests and conversations.
+// The sidebar: friend requests, invitations and conversations.
 
 import { keyOf } from "./chat.js";
 import { arrowKeys, button, byId, drawAvatar, element, icon, input, keyedList, render, setText } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt, listTime } from "./format.js";
+import { t } from "./i18n.js";
 import { hashOf, selected } from "./navigation.js";
 
 /** @import { Chat } from "./chat.js" */
@@ -12,6 +13,9 @@ import { hashOf, selected } from "./navigation.js";
 const ROWS_PER_PAGE = 100;
 const UNREAD_MAX = 99;
 
+/** @param {ConversationSummary} summary */
+const isRequest = ({ contact, invited }) => contact === "incoming" || invited;
+
 /** Returns the function that draws it. @param {Chat} chat */
 export function listView(chat) {
   /** @param {ConversationSummary} summary */
@@ -19,7 +23,7 @@ export function listView(chat) {
   const drawRequests = keyedList(byId("requests"), key, (summary) => requestRow(chat, summary));
   const drawConversations = keyedList(byId("conversations"), key, (summary) => conversationRow(chat, summary));
   let rows = ROWS_PER_PAGE;
-  arrowKeys(byId("sidebar"), "#filter, #conversations a");
+  arrowKeys(byId("sidebar"), "#filter, #conversations a, #search-all");
   input("filter").addEventListener("input", () => chat.changed());
   byId("more-conversations").addEventListener("click", () => {
     rows += ROWS_PER_PAGE;
@@ -30,8 +34,9 @@ export function listView(chat) {
     const filter = input("filter").value.trim().toLowerCase();
     const all = chat.conversations.filter(({ contact, preview }) => contact !== "none" || preview);
     const found = filter ? all.filter((each) => chat.subject(each).name.toLowerCase().includes(filter)) : all;
-    const requests = found.filter(({ contact }) => contact === "incoming");
-    const others = found.filter(({ contact }) => contact !== "incoming");
+    const requests = found.filter(isRequest);
+    const others = found.filter((each) => !isRequest(each));
+    byId("search-all").hidden = !filter;
     drawRequests(requests.slice(0, rows));
     drawConversations(others.slice(0, rows));
     byId("requests-title").hidden = requests.length === 0;
@@ -46,11 +51,11 @@ function previewText(chat, summary) {
   const { conversation, contact } = summary;
   const preview = summary.encrypted ? chat.decryptedPreview(summary) : summary.preview;
   const applicants = chat.applicants(conversation.room).length;
-  if (applicants > 0) return applicants === 1 ? "1 join request" : `${applicants} join requests`;
-  if (contact === "outgoing") return "Friend request sent";
-  if (contact === "blocked") return "Blocked";
-  if (!preview && summary.encrypted) return "End-to-end encrypted";
-  if (!preview) return contact === "self" ? "Keep notes and files here" : "No messages yet";
+  if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
+  if (contact === "outgoing") return t`Friend request sent`;
+  if (contact === "blocked") return t`Blocked`;
+  if (!preview && summary.encrypted) return t`End-to-end encrypted`;
+  if (!preview) return contact === "self" ? t`Keep notes and files here` : t`No messages yet`;
   const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
   return `${namesSender ? `${chat.author(preview.from)}: ` : ""}${excerpt(preview)}`;
 }
@@ -64,24 +69,27 @@ function conversationRow(chat, { conversation }) {
 
   /** @param {ConversationSummary} summary */
   function update(summary) {
-    const { pinned, muted, timestamp } = summary;
+    const { pinned, muted, mentions, timestamp } = summary;
     const isEncrypted = chat.keys.isEncrypted(summary);
     const [subject, typing, open] = [chat.subject(summary), chat.typing(conversation), selected()];
     const unread = summary.unread + chat.applicants(conversation.room).length;
     drawAvatar(avatar, subject);
     setText(name, subject.name);
     setText(time, timestamp > 0 ? listTime(timestamp) : "");
-    setText(preview, typing || previewText(chat, summary));
-    preview.classList.toggle("active", Boolean(typing));
-    link.ariaCurrent = open && keyOf(open) === keyOf(conversation) ? "true" : null;
-    render(marks, [isEncrypted, pinned, muted, unread], () => {
+    const isOpen = open && keyOf(open) === keyOf(conversation);
+    const activity = typing || (isOpen ? "" : chat.unfinished(conversation));
+    setText(preview, activity || previewText(chat, summary));
+    preview.classList.toggle("active", Boolean(activity));
+    link.ariaCurrent = isOpen ? "true" : null;
+    render(marks, [isEncrypted, pinned, muted, unread, mentions], () => {
       const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread);
       const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
-      badge.append(element("span", { className: "unseen" }, " unread"));
+      badge.append(element("span", { className: "unseen" }, t` unread`));
       return [
-        isEncrypted ? icon("lock", "Encrypted") : "",
-        muted ? icon("muted", "Muted") : "",
-        pinned ? icon("pinned", "Pinned") : "",
+        isEncrypted ? icon("lock", t`Encrypted`) : "",
+        muted ? icon("muted", t`Muted`) : "",
+        pinned ? icon("pinned", t`Pinned`) : "",
+        mentions > 0 ? element("span", { className: "at", role: "img", ariaLabel: t`Mentions: ${mentions}` }, "@") : "",
         unread > 0 ? badge : "",
       ];
     });
@@ -90,14 +98,17 @@ function conversationRow(chat, { conversation }) {
 }
 
 /** @param {Chat} chat @param {ConversationSummary} summary */
-function requestRow(chat, { conversation: { account = "" } }) {
+function requestRow(chat, { conversation: { account, room = "" } }) {
   const { client } = chat;
   const [avatar, name] = [element("span"), element("span", { className: "name" })];
   const greeting = element("span", { className: "preview", dir: "auto" });
+  const accept = () => (account ? client.addFriend(account) : client.acceptInvitation(room));
+  const decline = () => (account ? client.removeFriend(account) : client.declineInvitation(room));
+  const block = () => (account ? client.block(account) : client.leaveRoom(room, { block: true }));
   const actions = [
-    button("Accept", () => attempt(chat.apply(client.addFriend(account)), "friend"), { className: "primary" }),
-    button("Decline", () => attempt(chat.apply(client.removeFriend(account)))),
-    button("Block", () => attempt(chat.apply(client.block(account))), { className: "danger" }),
+    button(t`Accept`, () => attempt(chat.apply(accept()), account && "friend"), { className: "primary" }),
+    button(t`Decline`, () => attempt(chat.apply(decline()))),
+    button(t`Block`, () => attempt(chat.apply(block())), { className: "danger" }),
   ];
 
   /** @param {ConversationSummary} summary */
@@ -105,8 +116,9 @@ function requestRow(chat, { conversation: { account = "" } }) {
     const subject = chat.subject(summary);
     drawAvatar(avatar, subject);
     setText(name, subject.name);
-    name.title = account;
-    setText(greeting, summary.preview?.text || "Wants to be your friend");
+    name.title = subject.id;
+    const invitation = summary.invitedBy ? t`${chat.people.name(summary.invitedBy)} invites you` : t`You are invited`;
+    setText(greeting, account ? summary.preview?.text || t`Wants to be your friend` : invitation);
     for (const each of actions) each.ariaLabel = `${each.textContent} ${subject.name}`;
   }
   return {

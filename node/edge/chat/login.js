@@ -1,11 +1,13 @@
-// Logging in with a password, and resuming that login after a reload.
+// Logging in with a password, and storing what resumes that login.
 
 import { Chat } from "./chat.js";
-import { byId, find, input, onSubmit, setText, template } from "./dom.js";
+import { byId, find, input, onSubmit, setText, template, toast } from "./dom.js";
 import { describe } from "./errors.js";
+import { t } from "./i18n.js";
 import { Client, Code, indexedDbStore, register, requestToken, TimError } from "./sdk/index.js";
 import { about, socketUrl } from "./server.js";
-import { deviceId, lastName, session } from "./storage.js";
+import { deviceId, lastingLogin, lastName, session } from "./storage.js";
+import { claim } from "./tabs.js";
 
 /** @import { ClientOptions, Credentials } from "./sdk/index.js" */
 
@@ -23,36 +25,70 @@ export function createChat(credentials, device = deviceId(), overrides) {
   return new Chat(new Client({ ...options, ...overrides }));
 }
 
+/** @returns {{name: string, credentials: Credentials} | undefined} */
+export function savedLogin() {
+  const [brief, lasting] = [session.get(), lastingLogin.get()];
+  if (brief) return { name: brief.name, credentials: brief };
+  return lasting && { name: lasting.name, credentials: { credential: lasting.credential } };
+}
+
+/** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
+export async function stayLoggedIn(client, name) {
+  const { credential } = await client.createDeviceCredential();
+  lastingLogin.set({ name, credential });
+}
+
+/** @param {Credentials & {name: string}} credentials */
+async function connect(credentials) {
+  const chat = createChat(credentials);
+  const giveBack = claim(credentials.name);
+  await chat.client.connect().catch((error) => {
+    giveBack();
+    throw error;
+  });
+  return chat;
+}
+
 /**
- * Only the token is stored. The password stays in memory, for a data centre that does not know the token.
- * @param {string} name
- * @param {string} password
- * @param {boolean} isNew
+ * Only a credential or a token is stored. The password stays in memory, for a data centre that does not know the token.
+ * @param {{name: string, password: string}} account
+ * @param {boolean} stays
  */
-async function logIn(name, password, isNew) {
-  if (isNew) await register(socketUrl, { name, password });
-  const token = await requestToken(socketUrl, { name, password }).catch((error) => {
+async function logIn(account, stays) {
+  const { name } = account;
+  session.set(undefined);
+  if (stays) {
+    const chat = await connect(account);
+    try {
+      await stayLoggedIn(chat.client, name);
+      return chat;
+    } catch {
+      // The server issues no device credentials.
+      chat.client.close();
+    }
+  }
+  const token = await requestToken(socketUrl, account).catch((error) => {
     if (error instanceof TimError && error.code === Code.Disabled) return undefined;
     throw error;
   });
-  const chat = createChat(token === undefined ? { name, password } : { name, password, token });
-  await chat.client.connect();
-  // Without a profile, others see the address instead of the name.
-  if (isNew) await chat.client.updateProfile({ nickName: name }).catch(console.warn);
-  lastName.set(name);
-  session.set(token === undefined ? undefined : { name, token });
+  const chat = await connect(token === undefined ? account : { ...account, token });
+  lastingLogin.set(undefined);
+  if (token !== undefined) session.set({ name, token });
   return chat;
 }
 
 /**
  * @param {string} problem Why the previous session ended.
  * @param {(chat: Chat, name: string) => void} done
+ * @param {() => void} resume
  */
-export function loginView(problem, done) {
+export function loginView(problem, done, resume) {
   const form = template("login");
   byId("view").replaceChildren(form);
   const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
   byId("register").hidden = !about.registration;
+  byId("resume").hidden = !savedLogin();
+  byId("resume").addEventListener("click", resume);
   name.value = lastName.get() ?? "";
   setText(error, problem);
   (name.value ? password : name).focus();
@@ -60,9 +96,16 @@ export function loginView(problem, done) {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";
     setText(error, "");
-    const entered = name.value.trim();
+    const account = { name: name.value.trim(), password: password.value };
+    const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
     try {
-      done(await logIn(entered, password.value, submitter?.id === "register"), entered);
+      if (isNew) await register(socketUrl, account);
+      const chat = await logIn(account, stays);
+      // Without a profile, others see the address instead of the name.
+      if (isNew) await chat.client.updateProfile({ nickName: account.name }).catch(console.warn);
+      lastName.set(account.name);
+      done(chat, account.name);
+      if (stays && lastingLogin.get()?.name !== account.name) toast(t`This login lasts only until you close the tab.`);
     } catch (cause) {
       setText(error, describe(cause, "login"));
       password.focus();

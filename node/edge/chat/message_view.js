@@ -4,11 +4,16 @@ import { attachmentView, fileLabel } from "./attachment_view.js";
 import { SYSTEM } from "./chat.js";
 import { confirmed, showMenu } from "./dialogs.js";
 import { button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
-import { attempt } from "./errors.js";
-import { clock, dateAndTime, dayLabel, excerpt, fileSize, splitLinks } from "./format.js";
+import { attempt, whyUnreadable } from "./errors.js";
+import { clock, dateAndTime, dayLabel, excerpt, fileSize } from "./format.js";
+import { t } from "./i18n.js";
+import { parse, splitMentions } from "./markup.js";
+import { EVERYONE } from "./mentions.js";
+import { panels } from "./on_demand.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
+/** @import { Part } from "./markup.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
 
@@ -18,6 +23,7 @@ import { clock, dateAndTime, dayLabel, excerpt, fileSize, splitLinks } from "./f
  * @property {ConversationSummary} summary
  * @property {boolean} startsDay
  * @property {boolean} startsRun Whether it is the first of consecutive messages from one sender.
+ * @property {boolean} startsUnread
  * @property {boolean} isLast
  */
 
@@ -32,7 +38,8 @@ import { clock, dateAndTime, dayLabel, excerpt, fileSize, splitLinks } from "./f
 
 const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
 const NAMES_MAX = 10;
-const RETIRED = "From a removed device, an earlier identity or a former member";
+const REMOVALS_MAX = 50;
+const RETIRED = t`From a removed device, an earlier identity or a former member`;
 
 /**
  * @param {Host} host
@@ -40,57 +47,98 @@ const RETIRED = "From a removed device, an earlier identity or a former member";
  */
 export function messageView(host, item) {
   const { chat, conversation } = host;
+  if (item.state === "joined" || item.state === "left") return membershipView(chat, item);
   const isMine = item.from === chat.me;
   const showsSender = !isMine && conversation.account === undefined;
   /** @param {string} className */
   const part = (className) => element("div", { className });
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
-  const author = part("author");
+  const [author, divider, forwarded] = [part("author"), part("divider"), part("forwarded")];
   const text = element("p", { className: "text", dir: "auto" });
   const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
   const body = element("div", { className: "body" }, text, meta);
-  const bubble = element("div", { className: "bubble" }, author, quote, media, body);
+  const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
   const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
-  const node = element("li", {}, day, line, reactions, note);
+  const node = element("li", {}, day, divider, line, reactions, note);
 
   /** @param {Row} row */
-  function update({ summary, startsDay, startsRun, isLast }) {
+  function update({ summary, startsDay, startsRun, startsUnread, isLast }) {
     const name = chat.author(item.from);
     node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
     node.classList.toggle("unreadable", Boolean(item.unreadable));
+    const { mentions = [] } = item;
+    node.classList.toggle(
+      "mentioned",
+      !isMine && item.state === "sent" && (mentions === "everyone" || mentions.includes(chat.me)),
+    );
+    // Screen readers get the finished message instead of each piece.
+    node.ariaBusy = item.state === "growing" ? "true" : null;
+    setText(divider, startsUnread ? t`Unread messages` : "");
+    setText(forwarded, item.forwarded && item.state === "sent" ? t`Forwarded` : "");
     Object.assign(node.dataset, { state: item.state, mid: item.mid });
     setText(day, startsDay ? dayLabel(item.timestamp) : "");
-    if (showsSender) drawAvatar(avatar, { id: item.from, name });
+    if (showsSender) drawAvatar(avatar, chat.people.subject(item.from));
     author.className = showsSender && startsRun ? `author ${colourOf(item.from)}` : "unseen";
     setText(author, name);
     drawQuote(host, item, quote);
     drawMedia(host, item, media);
-    const absent = item.state === "erased" ? "This message was deleted." : item.unreadable?.explanation;
+    const absent =
+      item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
     const shown = absent ?? (item.text || (media.firstChild ? "" : excerpt(item)));
-    render(text, shown, () => splitLinks(shown).map(({ text, isLink }) => (isLink ? link(text) : text)));
+    const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
+    render(text, [shown, named], () => toNodes(parse(shown), named));
     drawMeta(host, item, summary, meta);
     drawReactions(host, item, reactions);
-    setText(note, item.state === "failed" ? `Not sent. ${item.note}` : "");
-    more.hidden = item.state === "erased" || item.from === SYSTEM || (item.state === "sending" && !item.upload);
-    more.ariaLabel = `Actions for message from ${name} at ${clock.format(item.timestamp)}`;
+    setText(note, item.state === "failed" ? t`Not sent. ${item.note ?? ""}` : "");
+    more.hidden =
+      item.state === "erased" ||
+      item.state === "growing" ||
+      item.from === SYSTEM ||
+      (item.state === "sending" && !item.upload);
+    more.ariaLabel = t`Actions for message from ${name} at ${clock.format(item.timestamp)}`;
     // The arrow keys reach the others.
     more.tabIndex = isLast ? 0 : -1;
   }
   return { node, update };
 }
 
-/** @param {string} href */
-const link = (href) => element("a", { href, target: "_blank", rel: "noopener noreferrer", dir: "ltr" }, href);
+/** @param {Chat} chat @param {Item} item */
+function membershipView(chat, { from, state }) {
+  const node = element("li", { className: "membership" });
+  const update = () => {
+    const name = chat.people.name(from);
+    setText(node, state === "joined" ? t`${name} joined` : t`${name} left`);
+  };
+  return { node, update };
+}
+
+/** The sender's page may know of a namesake that this one does not, or the reverse. @param {Chat} chat @param {string} account */
+const mentionNames = ({ people }, account) => [people.publicName(account), people.profile(account)?.name ?? ""];
+
+/** @param {Part[]} parts @param {string[]} named @returns {(Node | string)[]} */
+function toNodes(parts, named) {
+  return parts.flatMap((part) => {
+    if (typeof part === "string") {
+      return splitMentions(part, named).map((text, index) =>
+        index % 2 === 0 ? text : element("span", { className: "mention" }, `@${text}`),
+      );
+    }
+    const text = String(part.parts[0]);
+    if (part.tag === "link") {
+      return element("a", { href: text, target: "_blank", rel: "noopener noreferrer", dir: "ltr" }, text);
+    }
+    if (part.tag === "pre" || part.tag === "code") return element("code", { className: part.tag }, text);
+    return element(part.tag, {}, ...toNodes(part.parts, named));
+  });
+}
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
-  const thread = chat.thread(conversation);
-  const original = replyTo ? thread.find(replyTo) : undefined;
-  const isOlder = !original && !thread.complete && (replyTo ?? 0) < (thread.oldest ?? Infinity);
-  const name = original ? chat.author(original.from) : "Reply";
-  const text =
-    original?.state === "sent" ? excerpt(original) : isOlder ? "Show the earlier message" : "Deleted message";
+  const original = replyTo ? chat.original(conversation, replyTo) : undefined;
+  const name = original ? chat.author(original.from) : t`Reply`;
+  const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
+  const text = original?.state === "sent" ? excerpt(original) : absent;
   render(target, replyTo && [name, text], () => {
     if (!replyTo) return [];
     const quote = button(element("strong", {}, name), () => jumpTo(replyTo), { className: "quote" });
@@ -104,7 +152,7 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, t
   render(target, [attachment?.id, upload?.percent, state], () => {
     if (attachment) return [attachmentView(chat.client, conversation, mid, attachment)];
     if (!upload) return [];
-    const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: "Upload" });
+    const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: t`Upload` });
     return [fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
   });
 }
@@ -112,25 +160,34 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, t
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement) => void} */
 function drawMeta(
   { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete },
   { peerReadMid },
   target,
 ) {
-  let receipt = "";
-  if (from === chat.me && state !== "erased") {
-    const positions = [...chat.thread(conversation).receipts];
-    const readers = positions.flatMap(([account, position]) => (account !== from && position >= mid ? account : []));
-    if (state !== "sent") receipt = state === "sending" ? "Sending" : "Failed";
-    else if (conversation.account === undefined && readers.length > 0) receipt = `Read by ${names(chat, readers)}`;
-    else receipt = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid) ? "Read" : "Sent";
+  const thread = chat.thread(conversation);
+  let [symbol, receipt] = ["", ""];
+  if (from === chat.me && state !== "erased" && state !== "growing") {
+    const readers = [...thread.receipts].flatMap(([account, read]) => (account !== from && read >= mid ? account : []));
+    const isRead = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid);
+    if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
+    else if (!isRead) [symbol, receipt] = ["sent", t`Sent`];
+    else
+      [symbol, receipt] = ["read", conversation.account === undefined ? t`Read by ${names(chat, readers)}` : t`Read`];
   }
-  render(target, [timestamp, editedAt, receipt, encrypted], () => {
-    const time = element("time", { title: dateAndTime.format(timestamp) }, clock.format(timestamp));
-    const symbol = receipt.startsWith("Read") ? "read" : receipt.toLowerCase();
-    const mark = receipt && element("span", { className: `receipt ${symbol}`, title: receipt }, icon(symbol, receipt));
-    const retired = encrypted?.retired ? element("span", { title: RETIRED }, "old key") : "";
-    return [editedAt ? "edited " : "", retired, encrypted ? icon("lock", "Encrypted") : "", time, mark];
-  });
+  const isPinned = state === "sent" && thread.pins.includes(mid);
+  const labels = [
+    state === "growing" && t`writing…`,
+    state === "sent" && incomplete && t`incomplete`,
+    editedAt && t`edited`,
+  ];
+  render(target, [timestamp, labels, receipt, encrypted, isPinned], () => [
+    ...labels.map((label) => (label ? element("span", {}, label) : "")),
+    encrypted?.retired ? element("span", { title: RETIRED }, t`old key`) : "",
+    isPinned ? icon("pinned", t`Pinned message`) : "",
+    encrypted ? icon("lock", t`Encrypted`) : "",
+    element("time", { title: dateAndTime.format(timestamp) }, clock.format(timestamp)),
+    receipt && element("span", { className: `receipt ${symbol}`, title: receipt }, icon(symbol, receipt)),
+  ]);
 }
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
@@ -153,37 +210,61 @@ function drawReactions({ chat, conversation }, item, target) {
 /** @type {(chat: Chat, accounts: string[]) => string} */
 function names(chat, accounts) {
   const listed = accounts.slice(0, NAMES_MAX).map((account) => chat.author(account));
-  return listed.join(", ") + (accounts.length > NAMES_MAX ? ` and ${accounts.length - NAMES_MAX} more` : "");
+  return accounts.length > NAMES_MAX
+    ? t`${listed.join(", ")} and ${accounts.length - NAMES_MAX} more`
+    : listed.join(", ");
 }
 
 /** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
 function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   const { text, upload } = item;
   if (item.state === "sending") {
-    return showMenu(anchor, [{ label: "Cancel upload", run: () => upload?.abort.abort(), danger: true }]);
+    return showMenu(anchor, [{ label: t`Cancel upload`, run: () => upload?.abort.abort(), danger: true }]);
   }
   if (item.state === "failed") {
     const discard = () => {
       chat.thread(conversation).discard(item);
+      chat.save();
       chat.changed();
     };
     return showMenu(anchor, [
-      { label: "Retry", run: () => chat.retry(conversation, item) },
-      { label: "Discard", run: discard, danger: true },
+      { label: t`Retry`, run: () => chat.retry(conversation, item) },
+      { label: t`Discard`, run: discard, danger: true },
     ]);
   }
   const isMine = item.from === chat.me;
   const erase = async () => {
-    const question = "Delete this message for everyone? This cannot be undone.";
-    if (await confirmed(question, "Delete")) await attempt(chat.erase(conversation, item));
+    const question = t`Delete this message for everyone? This cannot be undone.`;
+    if (await confirmed(question, t`Delete`)) await attempt(chat.erase(conversation, item));
   };
   /** @type {Action[]} */
   const actions = [];
-  if (canWrite()) actions.push({ label: "Reply", run: () => compose("reply", item) });
-  if (canWrite() && isMine && !item.unreadable) actions.push({ label: "Edit", run: () => compose("edit", item) });
-  if (text && isSecureContext) actions.push({ label: "Copy", run: () => attempt(navigator.clipboard.writeText(text)) });
-  if (isMine || conversation.account !== undefined || chat.summary(conversation).moderator) {
-    actions.push({ label: "Delete", run: erase, danger: true });
+  if (canWrite()) actions.push({ label: t`Reply`, run: () => compose("reply", item) });
+  if (canWrite() && isMine && !item.unreadable) actions.push({ label: t`Edit`, run: () => compose("edit", item) });
+  if (text && isSecureContext)
+    actions.push({ label: t`Copy`, run: () => attempt(navigator.clipboard.writeText(text)) });
+  const [{ account, room }, { mid }, { moderator }] = [conversation, item, chat.summary(conversation)];
+  const forward = () => attempt(panels().then(({ showForward }) => showForward(chat, conversation, mid)));
+  if (!item.unreadable) actions.push({ label: t`Forward`, run: forward });
+  if (!chat.isAddress && (account === undefined ? moderator : canWrite())) {
+    const isPinned = chat.thread(conversation).pins.includes(mid);
+    actions.push({
+      label: isPinned ? t`Unpin` : t`Pin`,
+      run: () => attempt(chat.pin(conversation, mid, !isPinned), "pin"),
+    });
+  }
+  const removals = [...item.reactions].flatMap(([author, { text }]) => {
+    if (!text || account !== undefined || !moderator || chat.isAddress) return [];
+    return {
+      label: `${chat.author(author)}: ${text}`,
+      run: () => attempt(chat.client.removeReaction(room, mid, author)),
+    };
+  });
+  if (removals.length > 0) {
+    actions.push({ label: t`Remove a reaction`, run: () => showMenu(anchor, removals.slice(-REMOVALS_MAX)) });
+  }
+  if (isMine || account !== undefined || moderator) {
+    actions.push({ label: t`Delete`, run: erase, danger: true });
   }
   const reactions = REACTIONS.map((label) => {
     const pressed = item.reactions.get(chat.me)?.text === label;

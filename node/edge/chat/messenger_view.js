@@ -1,72 +1,103 @@
 // The logged-in page: the sidebar, the open conversation and its details.
 
 import { keyOf, SYSTEM } from "./chat.js";
-import { DetailsView } from "./details_view.js";
 import { showMenu } from "./dialogs.js";
-import { announce, byId, drawAvatar, keepFocus, setText, template, toast } from "./dom.js";
+import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./dom.js";
 import { attempt } from "./errors.js";
-import { forms } from "./forms.js";
+import { excerpt } from "./format.js";
+import { t } from "./i18n.js";
 import { listView } from "./list_view.js";
-import { clearHash, parameter, select, selected } from "./navigation.js";
+import { clearHash, hashOf, parameter, select, selected } from "./navigation.js";
+import { loaded, panels } from "./on_demand.js";
 import { hasPush, subscribe } from "./push.js";
 import { isNetworkId, parseAddress } from "./sdk/index.js";
-import { settingsView } from "./settings_view.js";
-import { streamView } from "./stream_view.js";
 import { ThreadView } from "./thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
+/** @import { DetailsView } from "./details_view.js" */
 /** @import { AddressSession } from "./network.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 
-const TITLE = document.title;
+const TITLE = t`TimCluster chat`;
 
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
 function stateText(chat, { conversation: { account }, contact, members }) {
-  if (account === undefined) return members === undefined ? "" : members === 1 ? "1 member" : `${members} members`;
-  if (contact === "outgoing") return "friend request sent";
-  if (contact === "incoming") return "wants to be your friend";
-  if (contact === "none") return chat.synced ? "not a friend" : "";
+  if (account === undefined) return members === undefined ? "" : members === 1 ? t`1 member` : t`${members} members`;
+  if (contact === "outgoing") return t`friend request sent`;
+  if (contact === "incoming") return t`wants to be your friend`;
+  if (contact === "none") return chat.synced ? t`not a friend` : "";
   if (contact !== "friend") return "";
   const status = chat.people.online.get(account);
-  return status === undefined ? "offline" : status ? `online · ${status}` : "online";
+  return status === undefined ? t`offline` : status ? t`online · ${status}` : t`online`;
 }
 
 /**
  * Fills the view until `signal` is aborted.
  * @param {Chat} chat
- * @param {string} name The login name.
+ * @param {{name: string, logOut: () => unknown}} login
  * @param {AbortSignal} signal
  * @param {{address: AddressSession, other: () => Chat | undefined, show: (chat: Chat) => void}} [network] The user's two sessions.
  */
-export function messengerView(chat, name, signal, network) {
+export function messengerView(chat, login, signal, network) {
   byId("view").replaceChildren(template("messenger"));
-  const form = forms(chat, name, Boolean(network));
-  const [drawList, details, showStream] = [listView(chat), new DetailsView(chat, form), streamView(chat.client)];
-  /** @type {{conversation: Conversation, view: ThreadView} | undefined} */
+  const drawList = listView(chat);
+  /** @type {{conversation: Conversation, view: ThreadView, wasListed?: boolean} | undefined} */
   let open;
-  settingsView(chat, name, () => network?.address.leave());
+  /** @type {DetailsView | undefined} */
+  let details;
+  /** @type {(() => void) | undefined} */
+  let showStream;
+  const ready = panels().then((all) => {
+    if (signal.aborted) return undefined;
+    const forms = all.forms(chat, Boolean(network));
+    details = new all.DetailsView(chat, forms);
+    return { ...all, ...forms, showSettings: all.settingsView(chat, login, () => network?.address.leave(), signal) };
+  });
+  /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */
+  const withPanels = (use) => attempt(ready.then((parts) => parts && use(parts)));
+  attempt(ready);
   if (hasPush(chat.client)) attempt(subscribe(chat.client));
 
   function navigate() {
-    const [friend, key, room, conversation] = [parameter("add"), parameter("key"), parameter("join"), selected()];
-    const id = friend ?? room ?? conversation?.account ?? conversation?.room;
+    const [friend, key, room, link] = [parameter("add"), parameter("key"), parameter("join"), parameter("link")];
+    const [conversation, mid] = [selected(), Number(parameter("mid")?.match(/^\d{1,15}$/)?.[0])];
+    const id = friend ?? room ?? link ?? conversation?.account ?? conversation?.room;
     if (network && id && Boolean(isNetworkId(id) || parseAddress(id)) !== chat.isAddress) {
       draw();
       return void attempt(switchSession());
     }
-    if (!conversation) clearHash();
-    if (open && conversation && keyOf(open.conversation) === keyOf(conversation)) return;
-    const previous = open;
-    previous?.view.close();
-    open = conversation && { conversation, view: new ThreadView(chat, conversation) };
-    details.show(undefined);
+    if (conversation) history.replaceState(null, "", hashOf(conversation));
+    else clearHash();
+    if (open && conversation && keyOf(open.conversation) === keyOf(conversation)) {
+      if (mid && details?.isOpen) toggleDetails();
+      return void (mid && open.view.jumpTo(mid));
+    }
+    open?.view.close();
+    open = conversation && { conversation, view: new ThreadView(chat, conversation, { mid }) };
+    details?.show(undefined);
     if (open) byId("conversation").append(open.view.node);
     draw();
     // Focusing the composer would open a phone's keyboard.
     const canType = matchMedia("(pointer: fine)").matches && open?.view.field.checkVisibility();
     (canType && open ? open.view.field : byId(open ? "peer" : "chats-title")).focus();
-    if (friend) form.addFriend(friend, key);
-    if (room) form.joinRoom(room);
+    if (friend) withPanels(({ addFriend }) => addFriend(friend, key));
+    if (room) withPanels(({ joinRoom }) => joinRoom(room));
+    if (link) withPanels(({ joinByLink }) => joinByLink(link));
+  }
+
+  function closeRoom() {
+    if (open?.conversation.room === undefined) return;
+    if (!chat.summary(open.conversation).invited) chat.unload(open.conversation.room);
+    clearHash();
+    navigate();
+  }
+
+  /** A conversation that the list omits is hidden, or it is a room that the user is not in. */
+  async function lookAmongHidden() {
+    const asked = open;
+    if (!asked || !(await attempt(chat.loadHidden())) || open !== asked) return;
+    const summary = chat.summary(asked.conversation);
+    if (!summary.key && !chat.hidden?.includes(summary)) closeRoom();
   }
 
   async function switchSession() {
@@ -78,56 +109,75 @@ export function messengerView(chat, name, signal, network) {
 
   function draw() {
     const summary = open && chat.summary(open.conversation);
-    if (summary?.conversation.room !== undefined && chat.synced && !summary.key) {
-      chat.unload(summary.conversation.room);
-      clearHash();
-      return navigate();
+    if (open && summary && chat.synced) {
+      const isRoom = summary.conversation.account === undefined;
+      if (summary.invited || (isRoom && open.wasListed && !summary.key)) return closeRoom();
+      const isLocal = summary.contact === "self" || summary.conversation.account === SYSTEM;
+      if (open.wasListed === undefined && !summary.key && !isLocal) lookAmongHidden();
+      open.wasListed = Boolean(summary.key);
     }
-    byId("messenger").dataset.pane = details.isOpen ? "details" : open ? "conversation" : "list";
+    byId("messenger").dataset.pane = details?.isOpen ? "details" : open ? "conversation" : "list";
     byId("conversation").hidden = !open;
     byId("placeholder").hidden = Boolean(open);
-    if (summary) drawHeader(chat, summary, details.isOpen);
-    details.draw();
+    drawAvatar(byId("account-avatar"), chat.people.subject(chat.me));
+    if (summary) drawHeader(chat, summary, Boolean(details?.isOpen));
+    details?.draw();
     open?.view.draw();
     drawList();
     const otherNews = network?.other()?.news ?? 0;
-    setText(byId("other-chats"), `${chat.isAddress ? "Local" : "Network"} chats${otherNews ? ` (${otherNews})` : ""}`);
+    const otherChats = chat.isAddress ? t`Local chats` : t`Network chats`;
+    setText(byId("other-chats"), otherNews ? `${otherChats} (${otherNews})` : otherChats);
     const news = chat.news + otherNews;
     document.title = news > 0 ? `(${news}) ${TITLE}` : TITLE;
   }
 
   function toggleDetails() {
-    details.show(details.isOpen ? undefined : open?.conversation);
+    details?.show(details.isOpen ? undefined : open?.conversation);
     draw();
-    byId(details.isOpen ? "details-title" : "show-details").focus();
+    byId(details?.isOpen ? "details-title" : "show-details").focus();
   }
 
-  byId("new").addEventListener("click", () =>
+  async function drawLive() {
+    showStream ??= (await loaded(import("./stream_view.js"))).streamView(chat.client);
+    showStream();
+  }
+
+  /** @param {string} id @param {Parameters<typeof withPanels>[0]} use */
+  const onClick = (id, use) => byId(id).addEventListener("click", () => withPanels(use));
+  onClick("new", (parts) =>
     showMenu(
       byId("new"),
       [
-        { label: "Add a friend", run: () => form.addFriend() },
-        { label: "Create a room", run: () => form.createRoom() },
-        { label: "Join a room", run: () => form.joinRoom() },
-        { label: "Live drawing", run: showStream },
-      ].slice(0, chat.isAddress ? 2 : 4),
+        { label: t`Add a friend`, run: () => parts.addFriend() },
+        { label: t`Create a room`, run: () => parts.createRoom() },
+        { label: t`Hidden chats`, run: () => attempt(parts.showHidden(chat)) },
+        { label: t`Join a room`, run: () => parts.joinRoom() },
+        { label: t`Live drawing`, run: () => attempt(drawLive()) },
+      ].slice(0, chat.isAddress ? 3 : 5),
     ),
   );
+  onClick("account", ({ showSettings }) => showSettings());
+  onClick("search-all", ({ showSearch }) => showSearch(chat, undefined, input("filter").value.trim()));
+  onClick("search", ({ showSearch }) => showSearch(chat, open?.conversation));
+  onClick("all-pins", ({ showPins }) => open && showPins(chat, open.conversation));
+  for (const id of ["show-details", "hide-details"]) onClick(id, toggleDetails);
+  byId("latest-pin").addEventListener("click", () =>
+    open?.view.jumpTo(chat.thread(open.conversation).pinned[0]?.mid ?? 0),
+  );
   byId("other-chats").hidden = !network;
-  if (chat.isAddress) setText(byId("chats-title"), "Network chats");
+  if (chat.isAddress) setText(byId("chats-title"), t`Network chats`);
   byId("other-chats").addEventListener("click", () => {
     clearHash();
     attempt(switchSession());
   });
   byId("back").addEventListener("click", () => select());
-  for (const id of ["show-details", "hide-details"]) byId(id).addEventListener("click", toggleDetails);
   byId("details").addEventListener("keydown", ({ key }) => key === "Escape" && toggleDetails());
   addEventListener("hashchange", navigate, { signal });
   addEventListener("beforeunload", (event) => chat.hasUnsent && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
   signal.addEventListener("abort", () => {
     open?.view.close();
-    details.close();
+    details?.close();
     document.title = TITLE;
   });
   chat.on = { change: () => keepFocus(draw), notice: toast, message: announce };
@@ -142,6 +192,12 @@ function drawHeader(chat, summary, hasDetails) {
   setText(byId("peer-state"), stateText(chat, summary));
   const isVerified = chat.keys.identities.get(subject.id)?.trust === "verified";
   byId("lock-state").hidden = !chat.keys.isEncrypted(summary);
-  setText(byId("lock-text"), isVerified ? "Verified" : "Encrypted");
+  setText(byId("lock-text"), isVerified ? t`Verified` : t`Encrypted`);
   Object.assign(byId("show-details"), { hidden: subject.id === SYSTEM, ariaExpanded: String(hasDetails) });
+  byId("search").hidden = subject.id === SYSTEM;
+  const [latest, ...others] = chat.thread(summary.conversation).pinned;
+  byId("pins").hidden = !latest;
+  setText(byId("pin-text"), latest ? excerpt(latest) : "");
+  byId("all-pins").hidden = others.length === 0;
+  setText(byId("all-pins"), t`All ${others.length + 1}`);
 }

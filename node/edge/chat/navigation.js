@@ -2,7 +2,7 @@
 
 /** @import { Conversation } from "./sdk/index.js" */
 
-/** @param {"account" | "room" | "add" | "join" | "key"} name */
+/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
 /** @param {Conversation} conversation */
@@ -15,16 +15,20 @@ export function selected() {
   return account ? { account } : room ? { room } : undefined;
 }
 
-/** Adds a history entry, so that the browser's back button works. @param {Conversation} [conversation] */
-export function select(conversation) {
-  location.hash = conversation ? hashOf(conversation) : "";
+/**
+ * Adds a history entry, so that the browser's back button works.
+ * @param {Conversation} [conversation]
+ * @param {number} [mid] The message to show.
+ */
+export function select(conversation, mid) {
+  location.hash = conversation ? hashOf(conversation) + (mid ? `&mid=${mid}` : "") : "";
 }
 
 /** Removes the location without a history entry or an event. */
 export const clearHash = () => history.replaceState(null, "", location.pathname + location.search);
 
 /**
- * @param {"add" | "join"} kind A friend request or a room.
+ * @param {"add" | "join" | "link"} kind A friend request, a room's ID or the token of a room's link.
  * @param {string} id
  * @param {string} [fingerprint] The inviting account's.
  */

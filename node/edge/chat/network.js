@@ -4,6 +4,7 @@ import { confirmed, showForm } from "./dialogs.js";
 import { button, element, toast } from "./dom.js";
 import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
+import { t } from "./i18n.js";
 import { createChat } from "./login.js";
 import { hasPush, subscribe } from "./push.js";
 
@@ -42,12 +43,12 @@ export class AddressSession {
   }
 
   leave() {
-    const content = [element("p", {}, "Your other host keeps your address, contacts and history.")];
-    const form = { title: "Leave this host", label: "Leave", content, fields: [RECOVERY_FIELD], danger: true };
+    const content = [element("p", {}, t`Your other host keeps your address, contacts and history.`)];
+    const form = { title: t`Leave this host`, label: t`Leave`, content, fields: [RECOVERY_FIELD], danger: true };
     return showForm(form, async (value) => {
       await this.#local.client.network.leave(value("key"));
       await this.#until(({ address }) => !address);
-      toast("This server no longer hosts your address.");
+      toast(t`This server no longer hosts your address.`);
     });
   }
 
@@ -62,12 +63,13 @@ export class AddressSession {
     const chat = createChat({ token: () => local.client.network.token() });
     chat.on.change = () => local.changed();
     await chat.client.connect();
+    chat.restore();
     chat.client.on("state", ({ state, error }) => {
       if (state !== "closed") return;
       this.chat = undefined;
       if (local.client.state === "closed") return;
       this.#ended();
-      if (error) toast("Your network chats are disconnected. This server may no longer host your address.");
+      if (error) toast(t`Your network chats are disconnected. This server may no longer host your address.`);
     });
     this.chat = chat;
     if (hasPush(local.client)) attempt(subscribe(chat.client));
@@ -75,12 +77,11 @@ export class AddressSession {
   }
 
   async #askToJoin() {
-    const text =
-      "Get an address to chat with users of other servers. It comes from your recovery key and moves with you.";
+    const text = t`Get an address to chat with users of other servers. It comes from your recovery key and moves with you.`;
     /** @type {Node[]} */
     const content = [element("p", {}, text)];
     if ((await this.#local.keys.refresh()) === "notSetUp") {
-      const create = button("I have no recovery key yet", async () => {
+      const create = button(t`I have no recovery key yet`, async () => {
         const join = (/** @type {string} */ key) => this.#join(key, "new");
         if (await createIdentity(this.#local, "create", join)) create.closest("dialog")?.close();
       });
@@ -88,12 +89,12 @@ export class AddressSession {
     }
     const fields = [
       RECOVERY_FIELD,
-      { name: "invitation", label: "My invitation link, if another server hosts me", optional: true },
-      { name: "only", label: "Drop my other hosts: they are gone", checkbox: true },
+      { name: "invitation", label: t`My invitation link, if another server hosts me`, optional: true },
+      { name: "only", label: t`Drop my other hosts: they are gone`, checkbox: true },
     ];
-    await showForm({ title: "Join the network", label: "Join", content, fields }, async (value) => {
-      const warning = "Your earlier messages become unreadable, unless this site has your address's keys.";
-      if (value("only") && !(await confirmed(warning, "Drop them"))) throw new Error("Nothing has changed.");
+    await showForm({ title: t`Join the network`, label: t`Join`, content, fields }, async (value) => {
+      const warning = t`Your earlier messages become unreadable, unless this site has your address's keys.`;
+      if (value("only") && !(await confirmed(warning, t`Drop them`))) throw new Error(t`Nothing has changed.`);
       await this.#join(value("key"), value("only") ? "only" : "add", value("invitation") || undefined);
     });
   }
@@ -113,6 +114,6 @@ export class AddressSession {
       if (isDone(await this.#local.client.network.status())) return;
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
-    throw new Error("Your conversations are still being transferred. Try again later.");
+    throw new Error(t`Your conversations are still being transferred. Try again later.`);
   }
 }

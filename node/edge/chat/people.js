@@ -1,4 +1,4 @@
-// Other accounts' display names and presence.
+// Names, pictures and presence of accounts, and pictures of rooms.
 
 import { isNetworkId } from "./sdk/index.js";
 
@@ -7,20 +7,85 @@ import { isNetworkId } from "./sdk/index.js";
 const Presence = { Request: 1, Response: 2 };
 const PROFILES_PER_REQUEST = 100;
 const SHORT_ADDRESS = 6;
+export const NAME_CHARACTERS_MAX = 64;
+/** Any other URL would tell its owner who is looking. */
+const PICTURE = /^data:(image\/(?:jpeg|png|webp));base64,((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)$/;
+
+/** Names that look the same have the same key, also if one imitates the suffix. @param {string} name */
+const lookOf = (name) =>
+  name
+    .normalize("NFKC")
+    .replace(/[\s\p{DI}]/gu, "")
+    .replace(/(?<=.)#\w{6}$/, "")
+    .toLowerCase();
+
+/** Profiles or room details, fetched in batches when they are first shown. */
+class Cache {
+  /** @type {Map<string, {name: string, look: string, cover?: string, picture?: string}>} */
+  entries = new Map();
+  /** Delete an ID to fetch it again. @type {Set<string>} */
+  requested = new Set();
+  /** @type {string[]} */
+  #wanted = [];
+  #fetch;
+  #changed;
+
+  /**
+   * @param {(ids: string[]) => Promise<Map<string, {nickName?: string, topic?: string, cover?: string}>>} fetch
+   * @param {() => void} changed
+   */
+  constructor(fetch, changed) {
+    this.#fetch = fetch;
+    this.#changed = changed;
+  }
+
+  /** @param {string} id */
+  get(id) {
+    if (id && !this.requested.has(id)) {
+      this.requested.add(id);
+      if (this.#wanted.push(id) === 1) queueMicrotask(() => this.#fetchWanted());
+    }
+    return this.entries.get(id);
+  }
+
+  async #fetchWanted() {
+    const wanted = this.#wanted.splice(0);
+    while (wanted.length > 0) {
+      // Missing ones are requested again after the next login.
+      const found = await this.#fetch(wanted.splice(0, PROFILES_PER_REQUEST)).catch(() => []);
+      for (const [id, { topic = "", nickName = topic, cover }] of found) {
+        const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
+        const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
+        this.entries.set(id, { name, look: lookOf(name), cover, picture: this.#pictureUrl(id, cover) });
+      }
+      this.#changed();
+    }
+  }
+
+  /** @param {string} id @param {string | undefined} cover */
+  #pictureUrl(id, cover) {
+    const known = this.entries.get(id);
+    if (known?.cover === cover) return known?.picture;
+    if (known?.picture) URL.revokeObjectURL(known.picture);
+    const [, type, base64] = PICTURE.exec(cover ?? "") ?? [];
+    if (!base64) return undefined;
+    return URL.createObjectURL(new Blob([Uint8Array.from(atob(base64), (each) => each.charCodeAt(0))], { type }));
+  }
+}
 
 export class People {
   /** This account's status text. */
   status = "";
   /** The status texts of the friends that are online. @type {Map<string, string>} */
   online = new Map();
-  /** Empty while the profile is requested, or if it has no name. @type {Map<string, string>} */
-  #names = new Map();
   /** The names that the user has chosen. They take precedence. @type {Map<string, string>} */
   #private = new Map();
-  /** @type {string[]} */
-  #wanted = [];
+  /** How many known accounts have each name. @type {Map<string, number>} */
+  #namesakes = new Map();
   /** @type {Set<string>} */
   #friends = new Set();
+  #profiles;
+  #rooms;
   #client;
   #changed;
 
@@ -31,11 +96,16 @@ export class People {
   constructor(client, changed) {
     this.#client = client;
     this.#changed = changed;
+    this.#rooms = new Cache((rooms) => client.roomDetails(rooms), changed);
+    this.#profiles = new Cache(
+      (accounts) => client.profiles(accounts),
+      () => this.#countNames(),
+    );
     client.on("state", ({ state }) => {
-      // Friends that left during the outage were not reported.
+      // Changes during the outage were not reported.
       this.online.clear();
       if (state !== "online") return;
-      for (const [account, name] of this.#names) if (!name) this.#names.delete(account);
+      for (const { requested } of [this.#profiles, this.#rooms]) requested.clear();
       this.#announce(Presence.Request);
     });
     client.on("presence", ({ account, offline, status = "", subStatus }) => {
@@ -45,19 +115,42 @@ export class People {
       if (subStatus === Presence.Request && !offline) this.#announce(Presence.Response, [account]);
       changed();
     });
+    client.on("profile", ({ account }) => this.refresh(account));
+    client.on("changed", ({ conversation }) => conversation?.room && this.refresh(conversation.room));
   }
 
-  /** Returns the display name, or a short address until the profile has arrived. @param {string} account */
+  /** Returns the name to show to this user. @param {string} account */
   name(account) {
-    if (!this.#names.has(account) && account) {
-      this.#names.set(account, "");
-      if (this.#wanted.push(account) === 1) queueMicrotask(() => this.#fetchNames());
-    }
-    const [name, end] = [
-      this.#private.get(account) || this.#names.get(account),
-      isNetworkId(account) ? account.slice(-6) : "",
-    ];
-    return name || (account.length > SHORT_ADDRESS ? `${account.slice(0, SHORT_ADDRESS)}…${end}` : account);
+    return this.#private.get(account) || this.publicName(account);
+  }
+
+  /** Returns the display name, with part of the address if another known account has it too. @param {string} account */
+  publicName(account) {
+    const { name = "", look = "" } = this.#profiles.get(account) ?? {};
+    const end = isNetworkId(account) ? account.slice(-SHORT_ADDRESS) : "";
+    if (!look) return account.length > SHORT_ADDRESS ? `${account.slice(0, SHORT_ADDRESS)}…${end}` : account;
+    return (this.#namesakes.get(look) ?? 0) > 1 ? `${name} #${end || account.slice(0, SHORT_ADDRESS)}` : name;
+  }
+
+  /** Returns the profile's own name and picture, once they have arrived. @param {string} account */
+  profile(account) {
+    return this.#profiles.get(account);
+  }
+
+  /** Returns what `drawAvatar` needs. @param {string} account */
+  subject(account) {
+    return { id: account, name: this.name(account), picture: this.profile(account)?.picture };
+  }
+
+  /** Returns a room's topic and picture, once they have arrived. @param {string} room */
+  room(room) {
+    return this.#rooms.get(room);
+  }
+
+  /** Fetches an account's or a room's details again when they are next shown. @param {string} id */
+  refresh(id) {
+    for (const { requested } of [this.#profiles, this.#rooms]) requested.delete(id);
+    this.#changed();
   }
 
   async loadPrivateNames() {
@@ -92,13 +185,11 @@ export class People {
     return this.#client.sendPresence({ subStatus, show: 0, status: this.status }, to);
   }
 
-  async #fetchNames() {
-    const wanted = this.#wanted.splice(0);
-    while (wanted.length > 0) {
-      // Missing names are requested again after the next login.
-      const profiles = await this.#client.profiles(wanted.splice(0, PROFILES_PER_REQUEST)).catch(() => []);
-      for (const [account, { nickName }] of profiles) this.#names.set(account, nickName ?? "");
-      this.#changed();
+  #countNames() {
+    this.#namesakes.clear();
+    for (const { look } of this.#profiles.entries.values()) {
+      this.#namesakes.set(look, (this.#namesakes.get(look) ?? 0) + 1);
     }
+    this.#changed();
   }
 }

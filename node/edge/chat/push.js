@@ -1,5 +1,6 @@
 // Web Push: subscribes this browser and registers the subscription with the server.
 
+import { t } from "./i18n.js";
 import { isNetworkId } from "./sdk/index.js";
 import { pushAccount } from "./storage.js";
 
@@ -26,7 +27,7 @@ async function activeRegistration() {
   // `navigator.serviceWorker.ready` never resolves, because the page is outside the worker's scope.
   const worker = registration.installing ?? registration.waiting;
   while (!registration.active) {
-    if (!worker || worker.state === "redundant") throw new Error("The service worker did not start. Reload the page.");
+    if (!worker || worker.state === "redundant") throw new Error(t`The service worker did not start. Reload the page.`);
     await new Promise((resolve) => worker.addEventListener("statechange", resolve, { once: true }));
   }
   return registration;
@@ -52,7 +53,7 @@ export async function subscribe(client) {
 /** @param {Client} client */
 export async function startPush(client) {
   if ((await Notification.requestPermission()) !== "granted") {
-    throw new Error("The browser blocks notifications. Allow them in its settings for this site.");
+    throw new Error(t`The browser blocks notifications. Allow them in its settings for this site.`);
   }
   // Another account's registration would keep waking this browser.
   if (pushAccount.get()) await unsubscribe();

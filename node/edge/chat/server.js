@@ -1,8 +1,9 @@
 // The server that delivered this page: its addresses, its settings and its version of the page.
 
 import { button, byId } from "./dom.js";
+import { t } from "./i18n.js";
 
-/** @typedef {{registration: boolean, federation?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
+/** @typedef {{registration: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
@@ -27,9 +28,9 @@ export async function checkServer(mark) {
   const { page, nodes } = await fetchAbout();
   const banner = byId("other-version");
   if (about.page && page && page !== about.page && !banner.hasChildNodes()) {
-    // Reloading automatically would discard drafts.
-    const reload = button("Reload", () => location.reload());
-    banner.append("A new version of this page is available. ", reload);
+    // Reloading automatically would interrupt the user.
+    const reload = button(t`Reload`, () => location.reload());
+    banner.append(t`A new version of this page is available.`, " ", reload);
   }
-  return nodes.find((node) => String(node.mark) === mark)?.name ?? "a node";
+  return nodes.find((node) => String(node.mark) === mark)?.name ?? t`a node`;
 }

@@ -8,11 +8,13 @@
  * @property {(type: string, listener: (event: {waitUntil(work: unknown): void, notification: Notification}) => void) => void} addEventListener
  */
 const scope = /** @type {Scope} */ (/** @type {unknown} */ (self));
+// A classic worker cannot import the translations.
+const isChinese = /^zh/i.test(navigator.languages.find((tag) => /^(en|zh)\b/i.test(tag)) ?? "");
 const page = new URL("../chat", location.href);
 
 // Safari revokes the permission unless every push is shown. The tag makes a notification replace the previous one.
 scope.addEventListener("push", (event) => {
-  const options = { body: "You have new messages.", tag: "messages", renotify: true };
+  const options = { body: isChinese ? "你有新消息。" : "You have new messages.", tag: "messages", renotify: true };
   event.waitUntil(scope.registration.showNotification("TimCluster chat", options));
 });
 

@@ -1,4 +1,4 @@
-// The account dialog: invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
+// The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
 import { confirmed } from "./dialogs.js";
@@ -6,6 +6,8 @@ import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, ren
 import { prepareDevice, removeKeyDevice, resetIdentity } from "./encryption_forms.js";
 import { describe } from "./errors.js";
 import { dayLabel } from "./format.js";
+import { editProfile } from "./forms.js";
+import { t } from "./i18n.js";
 import { invitation } from "./navigation.js";
 import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
 import { theme } from "./storage.js";
@@ -15,23 +17,20 @@ import { theme } from "./storage.js";
 
 /** @type {Record<EncryptionStatus, string>} */
 const ENCRYPTION = {
-  notSetUp: "Not set up. Chats can be encrypted once both sides have set it up.",
-  needsRecoveryKey: "Set up on another device. This one needs your recovery key.",
-  removed: "This device was removed. It needs your recovery key again.",
-  ready: "This device has your keys. Your fingerprint:",
+  notSetUp: t`Not set up. Chats can be encrypted once both sides have set it up.`,
+  needsRecoveryKey: t`Set up on another device. This one needs your recovery key.`,
+  removed: t`This device was removed. It needs your recovery key again.`,
+  ready: t`This device has your keys. Your fingerprint:`,
 };
 
-/** Without a choice, the page follows the operating system. */
-export function applyTheme(choice = theme.get() ?? "") {
-  document.documentElement.dataset.theme = choice;
-}
-
 /**
+ * Returns the function that opens the dialog.
  * @param {Chat} chat
- * @param {string} name
+ * @param {{name: string, logOut: () => unknown}} login
  * @param {() => unknown} leaveHost
+ * @param {AbortSignal} signal
  */
-export function settingsView(chat, name, leaveHost) {
+export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   const { client, me } = chat;
   const dialog = find(document, "#settings", HTMLDialogElement);
   const link = find(dialog, "#my-invitation", HTMLAnchorElement);
@@ -48,13 +47,13 @@ export function settingsView(chat, name, leaveHost) {
 
   /** @param {string} id */
   async function removeWithKeys(id) {
-    const reason = "The removed device may know your password. With it, it could log in and replace your keys.";
-    if (await removeKeyDevice(chat, id)) changePassword(client, reason);
+    const reason = t`The removed device may know your password. With it, it could log in and replace your keys.`;
+    if (await removeKeyDevice(chat, id)) changePassword(client, name, reason);
   }
 
   /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
   function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
-    const detail = `${current ? "This device" : `Last login: ${dayLabel(lastLogin)}`}${hasKeys ? " · has keys" : ""}`;
+    const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
     const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
     titles.append(element("span", {}, detail));
     const remove = update(() => (hasKeys ? removeWithKeys(id) : client.removeDevice(id)));
@@ -62,7 +61,7 @@ export function settingsView(chat, name, leaveHost) {
       "li",
       {},
       titles,
-      current ? "" : button("Remove", remove, { ariaLabel: `Remove ${resource || id}` }),
+      current ? "" : button(t`Remove`, remove, { ariaLabel: t`Remove ${resource || id}` }),
     );
   }
 
@@ -70,25 +69,25 @@ export function settingsView(chat, name, leaveHost) {
   function showEncryption(status) {
     const { fingerprint } = chat.keys;
     const deleteKeys = async () => {
-      const question = "Delete the encryption keys from this browser? It then needs the recovery key again.";
-      if (await confirmed(question, "Delete keys")) await chat.changeKeys(client.encryption.deleteLocalKeys());
+      const question = t`Delete the encryption keys from this browser? It then needs the recovery key again.`;
+      if (await confirmed(question, t`Delete keys`)) await chat.changeKeys(client.encryption.deleteLocalKeys());
     };
     const prepare = update(() => prepareDevice(chat));
     const add = [
-      button("Enter recovery key", prepare),
+      button(t`Enter recovery key`, prepare),
       button(
-        "I lost my key",
+        t`I lost my key`,
         update(() => resetIdentity(chat)),
       ),
     ];
     const ready = [
-      button("Delete keys here", update(deleteKeys)),
+      button(t`Delete keys here`, update(deleteKeys)),
       button(
-        "Reset identity",
+        t`Reset identity`,
         update(() => resetIdentity(chat)),
       ),
     ];
-    const actions = { notSetUp: [button("Set up encryption", prepare)], needsRecoveryKey: add, removed: add, ready };
+    const actions = { notSetUp: [button(t`Set up encryption`, prepare)], needsRecoveryKey: add, removed: add, ready };
     link.href = invitation("add", me, fingerprint);
     // An address is its key, so it cannot be reset.
     const buttons = actions[status].slice(0, chat.isAddress ? 1 : 2);
@@ -100,7 +99,7 @@ export function settingsView(chat, name, leaveHost) {
   async function showHosts() {
     const { hosts, cluster, invitation = me } = await client.network.status();
     link.href = invitation.startsWith("tim:") ? invitation : `tim:${me}`;
-    setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? `${id} (this server)` : id)).join("\n"));
+    setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
     byId("leave-host").hidden = hosts.length < 2;
   }
 
@@ -131,19 +130,18 @@ export function settingsView(chat, name, leaveHost) {
     );
   }
 
-  for (const avatar of [byId("my-avatar"), byId("account").appendChild(element("span"))]) {
-    drawAvatar(avatar, { id: me, name });
+  function drawProfile() {
+    drawAvatar(byId("my-avatar"), chat.people.subject(me));
+    setText(byId("my-name"), chat.people.profile(me)?.name || name);
   }
+
+  chat.watchers.add(drawProfile);
+  signal.addEventListener("abort", () => chat.watchers.delete(drawProfile));
+  byId("edit-profile").addEventListener("click", () => editProfile(chat));
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
   byId("leave-host").addEventListener("click", leaveHost);
-  setText(byId("my-name"), name);
   setText(byId("my-address"), me);
-  byId("account").addEventListener("click", () => {
-    setText(state, "");
-    dialog.showModal();
-    refresh().catch(report);
-  });
   link.href = invitation("add", me);
   link.addEventListener("click", async (event) => {
     event.preventDefault();
@@ -151,33 +149,41 @@ export function settingsView(chat, name, leaveHost) {
   });
   onSubmit(byId("status-form"), () => {
     const isSent = chat.people.setStatus(input("status").value.trim());
-    setText(state, isSent ? "Your status is set." : "Your status is set once you are online.");
+    chat.save();
+    setText(state, isSent ? t`Your status is set.` : t`Your status is set once you are online.`);
   });
   themes.value = theme.get() ?? "";
   themes.addEventListener("change", () => {
     theme.set(themes.value || undefined);
-    applyTheme(themes.value);
+    document.documentElement.dataset.theme = themes.value;
   });
   input("push").addEventListener("change", async () => {
     await update(() => (input("push").checked ? startPush(client) : stopPush(client)))();
     input("push").checked = hasPush(client);
   });
-  byId("change-password").addEventListener("click", () => changePassword(client));
+  byId("change-password").addEventListener("click", () => changePassword(client, name));
   byId("delete-account").addEventListener("click", () => deleteAccount(client, name));
   byId("export").addEventListener("click", async () => {
     if (byId("export").ariaBusy) return;
     const control = byId("export");
     control.ariaBusy = "true";
-    await exportAccount(client, name, (records) => setText(state, `Exporting: ${records} records…`)).then(
-      (records) => setText(state, `Exported ${records} records. The file holds your messages unencrypted.`),
+    await exportAccount(client, name, (records) => setText(state, t`Exporting: ${records} records…`)).then(
+      (records) => setText(state, t`Exported ${records} records. The file holds your messages unencrypted.`),
       report,
     );
     control.ariaBusy = null;
   });
   byId("log-out").addEventListener("click", async () => {
-    const question = "Some messages are not sent yet. They are lost if you log out now.";
-    if (chat.hasUnsent && !(await confirmed(question, "Log out"))) return;
+    const question = t`Some messages are not sent yet. They are lost if you log out now.`;
+    if (chat.hasUnsent && !(await confirmed(question, t`Log out`))) return;
     await stopPush(client).catch(() => {});
-    client.close();
+    logOut();
   });
+  return () => {
+    setText(state, "");
+    input("status").value = chat.people.status;
+    drawProfile();
+    dialog.showModal();
+    refresh().catch(report);
+  };
 }

@@ -1,6 +1,7 @@
-// The page's data in the browser. It never includes a user's password or messages. Encryption keys are in IndexedDB.
+// The page's data in the browser. It never includes a user's password or sent messages. Encryption keys are in IndexedDB.
 
-/** @import { DeviceStore } from "./sdk/index.js" */
+/** @import { Conversation, DeviceStore } from "./sdk/index.js" */
+/** @import { Item } from "./thread.js" */
 
 /**
  * @template T
@@ -37,6 +38,8 @@ export const theme = slot("localStorage", "tim.theme");
 const device = slot("localStorage", "tim.device");
 /** The login that a reload resumes. @type {Slot<{name: string, token: string}>} */
 export const session = slot("sessionStorage", "tim.session");
+/** The login of a user who stays logged in. @type {Slot<{name: string, credential: string}>} */
+export const lastingLogin = slot("localStorage", "tim.login");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
 export const demoAccounts = slot("sessionStorage", "tim.pair");
 /** The account that this browser gets push notifications for. @type {Slot<string>} */
@@ -60,6 +63,27 @@ export const demoKeys = {
  * @returns {Slot<[room: string, account: string, text: string][]>}
  */
 export const joinRequests = (account) => slot("localStorage", `tim.applicants.${account}`);
+
+/**
+ * The tab that has an account's connection, and whether it is uploading.
+ * @param {string} name The login name.
+ * @returns {Slot<{tab: string, isBusy: boolean}>}
+ */
+export const activeTab = (name) => slot("localStorage", `tim.tab.${name}`);
+
+/**
+ * @typedef {object} Work What exists only in this browser.
+ * @property {string} status
+ * @property {{conversation: Conversation, draft: string, unsent: Pick<Item, "id" | "text" | "replyTo" | "mentions">[]}[]} threads
+ */
+
+/**
+ * It lasts as long as the login.
+ * @param {string} account
+ * @returns {Slot<Work>}
+ */
+export const savedWork = (account) =>
+  slot(session.get() || !lastingLogin.get() ? "sessionStorage" : "localStorage", `tim.work.${account}`);
 
 /** @param {number} length */
 export function randomText(length) {

@@ -3,6 +3,7 @@
 import { byId, element, find, input, onSubmit, setText } from "./dom.js";
 import { decodePoints, drawable, drawStroke, encodePoints } from "./drawing.js";
 import { describe } from "./errors.js";
+import { t } from "./i18n.js";
 
 /** @import { Client } from "./sdk/index.js" */
 
@@ -28,7 +29,7 @@ export function streamView(client) {
     own = await client.createVirtualRoom();
     setText(byId("stream-id"), own);
     byId("stream-push").hidden = false;
-    setText(state, "Your stream is live. Share its ID, then draw or write.");
+    setText(state, t`Your stream is live. Share its ID, then draw or write.`);
   }
 
   /** @param {string} room */
@@ -36,23 +37,23 @@ export function streamView(client) {
     await client.subscribe(room);
     const previous = watched;
     watched = room;
-    setText(state, "You are watching this stream.");
+    setText(state, t`You are watching this stream.`);
     if (previous && previous !== room) await client.unsubscribe(previous);
   }
 
   client.on("stream", ({ room, dtype, data }) => {
     if (room !== watched) return;
-    if (dtype === Data.Text) addLine(`Host: ${new TextDecoder().decode(data)}`);
+    if (dtype === Data.Text) addLine(t`Host: ${new TextDecoder().decode(data)}`);
     if (dtype !== Data.Stroke) return;
     drawStroke(canvas, decodePoints(data));
-    canvas.ariaDescription = `Strokes received: ${++strokes}`;
+    canvas.ariaDescription = t`Strokes received: ${++strokes}`;
   });
   byId("stream-create").addEventListener("click", () => create().catch(report));
   onSubmit(byId("stream-subscribe"), () => watch(input("stream-watched").value.trim()).catch(report));
   onSubmit(byId("stream-push"), () => {
     const field = input("stream-text");
-    if (!client.pushStream(own, new TextEncoder().encode(field.value), Data.Text)) return report("You are offline.");
-    addLine(`You: ${field.value}`);
+    if (!client.pushStream(own, new TextEncoder().encode(field.value), Data.Text)) return report(t`You are offline.`);
+    addLine(t`You: ${field.value}`);
     field.value = "";
   });
   drawable(canvas, (points) => own && client.pushStream(own, encodePoints(points), Data.Stroke));

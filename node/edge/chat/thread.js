@@ -7,13 +7,16 @@
  * @property {string} key Stays the same when an unsent message is stored.
  * @property {number} mid 0 until it is stored.
  * @property {number} position The sort key.
- * @property {"sending" | "sent" | "failed" | "erased"} state
+ * @property {"sending" | "sent" | "failed" | "erased" | "growing" | "joined" | "left"} state The last two are no messages.
  * @property {string} from
  * @property {number} timestamp
  * @property {Map<string, {text: string, timestamp: number}>} reactions By account.
- * @property {string} [id] Of a message that this page has sent.
+ * @property {string} [id] Of a message that this page has sent, or that is still growing.
  * @property {string} [text]
  * @property {number} [replyTo]
+ * @property {Message["mentions"]} [mentions]
+ * @property {boolean} [forwarded]
+ * @property {boolean} [incomplete]
  * @property {Attachment} [attachment]
  * @property {number} [editedAt]
  * @property {Protection["encrypted"]} [encrypted]
@@ -22,10 +25,27 @@
  * @property {{file: File, percent: number, abort: AbortController, attachment?: Attachment}} [upload]
  */
 
+/** @typedef {{messages: HistoryMessage[], more: boolean}} Page */
+
 /** The only `odType` that the page shows. */
 export const CHAT_MESSAGE = 1;
 const UNSENT = Number.MAX_SAFE_INTEGER;
+const QUOTED_MAX = 1000;
 let nextKey = 0;
+
+/** @param {Omit<Item, "key" | "reactions">} fields @returns {Item} */
+const newItem = (fields) => ({ ...fields, key: String(nextKey++), reactions: new Map() });
+
+/** @param {Omit<Message, "conversation">} message */
+function toItem(message) {
+  const { mid, from, timestamp, text, replyTo, attachment, encrypted, unreadable } = message;
+  const { mentions, forwarded, incomplete } = message;
+  const content = { text, replyTo, attachment, encrypted, unreadable, mentions, forwarded, incomplete };
+  return newItem({ mid, position: mid, state: "sent", from, timestamp, ...content });
+}
+
+/** Whether it stays when the loaded part of the history changes. @param {Item} item */
+const isPending = ({ state }) => state === "sending" || state === "failed" || state === "growing";
 
 export class Thread {
   /** Oldest first. @type {Item[]} */
@@ -35,11 +55,20 @@ export class Thread {
   /** The highest `mid` seen, including messages that are not shown. */
   newest = 0;
   complete = false;
+  /** Set while the loaded messages end before the newest one: the next newer page starts after this `mid`. @type {number | undefined} */
+  last;
+  /** Replied-to and pinned messages, beside `items`. Null while requested, undefined if gone. @type {Map<number, Item | null | undefined>} */
+  quoted = new Map();
+  /** The pinned messages' `mid`s, newest first. @type {number[]} */
+  pins = [];
+  /** A room's members, if it is small enough to follow them. @type {string[] | undefined} */
+  members;
   /** The other members' read positions. @type {Map<string, number>} */
   receipts = new Map();
   draft = "";
   /** The end of the last newest page. Live messages do not count, because an outage can leave a gap before them. */
   #contiguous = 0;
+  #cleared = 0;
   /** Changes that the page in flight may predate. @type {(() => void)[] | undefined} */
   #replay;
 
@@ -52,57 +81,121 @@ export class Thread {
     return this.items.findLast((item) => item.mid === mid);
   }
 
+  get pinned() {
+    return this.pins.flatMap((mid) => this.lookUp(mid) ?? []).filter(({ state }) => state === "sent");
+  }
+
+  /** Also finds a quoted message. @param {number} mid */
+  lookUp(mid) {
+    return this.find(mid) ?? this.quoted.get(mid);
+  }
+
   /**
    * Merges a page. Without `before` it is the newest one, which replaces the messages that it does not connect to.
    * @param {number | undefined} before
-   * @param {Promise<{messages: HistoryMessage[], more: boolean}>} request
+   * @param {Promise<Page>} request
    */
-  async load(before, request) {
-    /** @type {(() => void)[]} */
-    const replay = [];
-    this.#replay = replay;
-    const { messages, more } = await request.finally(() => {
-      this.#replay = undefined;
+  load(before, request) {
+    return this.#merge(request, ({ messages, more }) => {
+      const lowest = messages.at(-1)?.mid ?? before ?? 0;
+      const leavesGap = before === undefined && (this.oldest === undefined || (more && lowest > this.#contiguous));
+      if (leavesGap && more) this.items = this.items.filter((item) => isPending(item) || item.position >= lowest);
+      const reachesFurther = leavesGap || !more || before !== undefined || lowest < (this.oldest ?? 0);
+      if (reachesFurther) Object.assign(this, { oldest: lowest, complete: !more });
+      if (before === undefined) this.#endAt(messages[0]?.mid ?? 0, false);
+      return messages;
     });
-    const lowest = messages.at(-1)?.mid ?? before ?? 0;
-    const leavesGap = before === undefined && (this.oldest === undefined || (more && lowest > this.#contiguous));
-    if (leavesGap && more) this.items = this.items.filter(({ mid }) => mid === 0 || mid >= lowest);
-    if (leavesGap || before !== undefined) Object.assign(this, { oldest: lowest, complete: !more });
-    if (before === undefined) this.#contiguous = messages[0]?.mid ?? 0;
-    for (const message of messages) {
-      const { mid, editedAt, reactions } = message;
-      this.add(message);
-      if (editedAt) this.edit({ ...message, timestamp: editedAt });
-      for (const { account, text, timestamp } of reactions) this.react(mid, account, text, timestamp);
+  }
+
+  /** Merges the page after `last`, which is oldest first. @param {Promise<Page>} request */
+  loadNewer(request) {
+    return this.#merge(request, ({ messages, more }) => {
+      this.#endAt(messages.at(-1)?.mid ?? this.#contiguous, more);
+      return messages;
+    });
+  }
+
+  /**
+   * Replaces the loaded messages.
+   * @param {number} mid
+   * @param {Promise<[Page, Page]>} request The pages up to `mid` and after it.
+   */
+  loadAround(mid, request) {
+    return this.#merge(request, ([older, newer]) => {
+      this.items = this.items.filter(isPending);
+      Object.assign(this, { oldest: older.messages.at(-1)?.mid ?? mid + 1, complete: !older.more });
+      this.#endAt(newer.messages.at(-1)?.mid ?? mid, newer.more);
+      return [...older.messages, ...newer.messages];
+    });
+  }
+
+  /** Stops adding live messages, because others may be missing before them. */
+  detach() {
+    if (this.oldest !== undefined) this.#endAt(this.last ?? this.newest, true);
+  }
+
+  /** @param {HistoryMessage[]} messages */
+  quote(messages) {
+    if (this.quoted.size > QUOTED_MAX) {
+      this.quoted = new Map([...this.quoted].filter(([mid]) => this.pins.includes(mid)));
     }
-    for (const change of replay) change();
+    for (const message of messages) this.quoted.set(message.mid, toItem(message));
+  }
+
+  /**
+   * Returns the first of the `unread` newest messages from others, up to `upTo`. It may not be loaded yet if fewer are.
+   * @param {string} me
+   * @param {{readMid: number, unread: number}} summary
+   * @param {number} upTo
+   */
+  firstUnread(me, { readMid, unread }, upTo) {
+    const all = this.items.filter(({ from, mid, state }) => from !== me && state === "sent" && mid > readMid);
+    const counted = all.filter(({ mid }) => mid <= upTo);
+    const isLoaded = counted.length >= unread || this.complete || (this.oldest ?? Infinity) <= readMid;
+    return { mid: all[Math.max(0, counted.length - unread)]?.mid, isLoaded };
   }
 
   /** @param {Omit<Message, "conversation">} message */
   add(message) {
-    const { id, mid, from, timestamp, text, replyTo, attachment, odType, encrypted, unreadable } = message;
+    const { id, mid, from, odType } = message;
     this.newest = Math.max(this.newest, mid);
+    this.stopGrowing(from, id);
     if (odType !== CHAT_MESSAGE || this.find(mid)) return;
     // Its echo was lost, or is still on its way.
     const unsent = id && this.items.find((item) => item.mid === 0 && item.id === id && item.from === from);
     if (unsent) return this.stored(unsent, message);
-    this.#insert({
-      mid,
-      position: mid,
-      state: "sent",
-      from,
-      timestamp,
-      text,
-      replyTo,
-      attachment,
-      encrypted,
-      unreadable,
-    });
+    if (this.#covers(mid)) this.#insert(toItem(message));
+    else this.#replay?.push(() => this.add(message));
   }
 
-  /** @param {Pick<Item, "id" | "from" | "text" | "replyTo" | "upload">} content */
+  /** @param {Pick<Item, "id" | "from" | "text" | "replyTo" | "mentions" | "upload">} content */
   addUnsent(content) {
-    return this.#insert({ ...content, mid: 0, position: UNSENT, state: "sending", timestamp: Date.now() });
+    return this.#insert(newItem({ ...content, mid: 0, position: UNSENT, state: "sending", timestamp: Date.now() }));
+  }
+
+  /** Shows the text so far of a streamed message. @param {string} from @param {string} id @param {string} text */
+  grow(from, id, text) {
+    const fields = { from, id, mid: 0, position: UNSENT - 1, timestamp: Date.now() };
+    const item = this.#growing(from, id) ?? this.#insert(newItem({ ...fields, state: "growing" }));
+    item.text = text;
+  }
+
+  /** @param {string} from @param {string} id */
+  stopGrowing(from, id) {
+    const item = this.#growing(from, id);
+    if (item) this.discard(item);
+  }
+
+  /** Shows who has joined or left since the last call. @param {string[]} members */
+  setMembers(members) {
+    const [before, now] = [new Set(this.members ?? members), new Set(members)];
+    this.members = members;
+    if (this.last !== undefined) return;
+    for (const from of new Set([...before, ...now])) {
+      if (before.has(from) && now.has(from)) continue;
+      const state = now.has(from) ? "joined" : "left";
+      this.#insert(newItem({ from, state, mid: 0, position: this.newest + 0.5, timestamp: Date.now() }));
+    }
   }
 
   /**
@@ -115,7 +208,7 @@ export class Thread {
     const isKnown = this.find(mid) !== undefined;
     Object.assign(item, { mid, position: mid, state: "sent", timestamp, attachment, encrypted, upload: undefined });
     this.newest = Math.max(this.newest, mid);
-    if (isKnown) this.discard(item);
+    if (isKnown || !this.#covers(mid)) this.discard(item);
     this.#sort();
   }
 
@@ -178,7 +271,17 @@ export class Thread {
 
   /** Unloads the stored messages. */
   clear() {
-    Object.assign(this, { items: this.items.filter(({ mid }) => mid === 0), oldest: undefined, complete: false });
+    Object.assign(this, { items: this.items.filter(isPending), oldest: undefined, last: undefined, complete: false });
+    this.quoted.clear();
+  }
+
+  /** Drops the messages that the user has cleared from the history. @param {number} mid */
+  clearUpTo(mid) {
+    if (mid <= this.#cleared) return;
+    this.#cleared = mid;
+    this.items = this.items.filter((item) => isPending(item) || item.position > mid);
+    this.pins = this.pins.filter((pin) => pin > mid);
+    for (const quoted of this.quoted.keys()) if (quoted <= mid) this.quoted.set(quoted, undefined);
   }
 
   /** Unloads all but the newest messages. @param {number} count */
@@ -194,17 +297,51 @@ export class Thread {
    */
   #change(mid, apply) {
     const change = () => {
-      const item = this.find(mid);
-      if (item?.state === "sent") apply(item);
+      for (const item of [this.find(mid), this.quoted.get(mid)]) if (item?.state === "sent") apply(item);
     };
     this.#replay?.push(change);
     change();
   }
 
-  /** @param {Omit<Item, "key" | "reactions">} fields */
-  #insert(fields) {
-    /** @type {Item} */
-    const item = { ...fields, key: String(nextKey++), reactions: new Map() };
+  /**
+   * @template T
+   * @param {Promise<T>} request
+   * @param {(response: T) => HistoryMessage[]} place Sets the loaded range, and returns the messages.
+   */
+  async #merge(request, place) {
+    /** @type {(() => void)[]} */
+    const replay = [];
+    this.#replay = replay;
+    const response = await request.finally(() => {
+      this.#replay = undefined;
+    });
+    for (const message of place(response)) {
+      const { mid, editedAt, reactions } = message;
+      this.add(message);
+      if (editedAt) this.edit({ ...message, timestamp: editedAt });
+      for (const { account, text, timestamp } of reactions) this.react(mid, account, text, timestamp);
+    }
+    for (const change of replay) change();
+  }
+
+  /** @param {number} mid @param {boolean} hasNewer */
+  #endAt(mid, hasNewer) {
+    this.#contiguous = mid;
+    this.last = hasNewer ? mid : undefined;
+  }
+
+  /** Whether a message belongs among the loaded ones without leaving a gap. @param {number} mid */
+  #covers(mid) {
+    return mid > this.#cleared && mid <= (this.last ?? mid) && (this.complete || mid >= (this.oldest ?? 0));
+  }
+
+  /** @param {string} from @param {string} id */
+  #growing(from, id) {
+    return this.items.findLast((item) => item.state === "growing" && item.id === id && item.from === from);
+  }
+
+  /** @param {Item} item */
+  #insert(item) {
     this.items.push(item);
     this.#sort();
     return item;

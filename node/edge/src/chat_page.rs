@@ -24,8 +24,8 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const WASM: &str = "application/wasm";
 
 /// What a browser may do on the page. `'self'` of `connect-src` covers the WebSocket of the same host and port.
-/// `blob:` is for decrypted pictures. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
-const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; \
+/// `blob:` is for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
+const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; media-src 'self' blob:; \
      script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
      frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types service-worker";
 
@@ -77,27 +77,37 @@ const FILES: &[File] = files![
     "/chat/drawing.js" SCRIPT "drawing.js",
     "/chat/encryption_forms.js" SCRIPT "encryption_forms.js",
     "/chat/errors.js" SCRIPT "errors.js",
+    "/chat/file_preview.js" SCRIPT "file_preview.js",
     "/chat/format.js" SCRIPT "format.js",
     "/chat/forms.js" SCRIPT "forms.js",
     "/chat/frames_view.js" SCRIPT "frames_view.js",
+    "/chat/i18n.js" SCRIPT "i18n.js",
     "/chat/keys.js" SCRIPT "keys.js",
     "/chat/languages.js" SCRIPT "languages.js",
     "/chat/list_view.js" SCRIPT "list_view.js",
     "/chat/login.js" SCRIPT "login.js",
+    "/chat/markup.js" SCRIPT "markup.js",
+    "/chat/mentions.js" SCRIPT "mentions.js",
     "/chat/message_view.js" SCRIPT "message_view.js",
     "/chat/messenger_view.js" SCRIPT "messenger_view.js",
     "/chat/names.js" SCRIPT "names.js",
     "/chat/navigation.js" SCRIPT "navigation.js",
     "/chat/network.js" SCRIPT "network.js",
+    "/chat/on_demand.js" SCRIPT "on_demand.js",
+    "/chat/panels.js" SCRIPT "panels.js",
     "/chat/people.js" SCRIPT "people.js",
+    "/chat/photos.js" SCRIPT "photos.js",
+    "/chat/pickers.js" SCRIPT "pickers.js",
     "/chat/push.js" SCRIPT "push.js",
     "/chat/server.js" SCRIPT "server.js",
     "/chat/service_worker.js" SCRIPT "service_worker.js",
     "/chat/settings_view.js" SCRIPT "settings_view.js",
     "/chat/storage.js" SCRIPT "storage.js",
     "/chat/stream_view.js" SCRIPT "stream_view.js",
+    "/chat/tabs.js" SCRIPT "tabs.js",
     "/chat/thread.js" SCRIPT "thread.js",
     "/chat/thread_view.js" SCRIPT "thread_view.js",
+    "/chat/zh.js" SCRIPT "zh.js",
     "/chat/sdk/attachments.js" SCRIPT "sdk/attachments.js",
     "/chat/sdk/client.js" SCRIPT "sdk/client.js",
     "/chat/sdk/connection.js" SCRIPT "sdk/connection.js",
@@ -111,13 +121,18 @@ const FILES: &[File] = files![
     "/chat/sdk/export.js" SCRIPT "sdk/export.js",
     "/chat/sdk/extension.js" SCRIPT "sdk/extension.js",
     "/chat/sdk/failover.js" SCRIPT "sdk/failover.js",
+    "/chat/sdk/forward.js" SCRIPT "sdk/forward.js",
+    "/chat/sdk/growing_messages.js" SCRIPT "sdk/growing_messages.js",
     "/chat/sdk/http.js" SCRIPT "sdk/http.js",
     "/chat/sdk/inbox.js" SCRIPT "sdk/inbox.js",
     "/chat/sdk/index.js" SCRIPT "sdk/index.js",
+    "/chat/sdk/management.js" SCRIPT "sdk/management.js",
+    "/chat/sdk/message_writer.js" SCRIPT "sdk/message_writer.js",
     "/chat/sdk/messenger.js" SCRIPT "sdk/messenger.js",
     "/chat/sdk/model.js" SCRIPT "sdk/model.js",
     "/chat/sdk/network.js" SCRIPT "sdk/network.js",
     "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
+    "/chat/sdk/search.js" SCRIPT "sdk/search.js",
     "/chat/sdk/session.js" SCRIPT "sdk/session.js",
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
     "/chat/sdk/wasm.js" SCRIPT "sdk/wasm.js",
@@ -138,11 +153,14 @@ fn version(files: &[File]) -> String {
 
 /// What the page has to know of the server before anybody logs in.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct About {
     /// Whether anybody may make an account.
     registration: bool,
     /// Whether the cluster is part of a network.
     federation: bool,
+    /// Whether accounts that are not friends may message each other.
+    non_friend_messages: bool,
     /// The nodes that live.
     nodes: Vec<NamedNode>,
     /// The version of the page.
@@ -166,6 +184,7 @@ async fn about(State(edge): State<Arc<Edge>>) -> Response {
     let about = About {
         registration: !is_off && edge.service.accounts.refuse_registration().is_ok(),
         federation: edge.service.network.is_some(),
+        non_friend_messages: edge.runtime.config.accounts.strangers_may_write,
         nodes: nodes.collect(),
         page: VERSION.as_str(),
     };
@@ -215,10 +234,13 @@ fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
         ))
     };
     let (sockets, http): (String, String) = urls.filter_map(origins).unzip();
-    let policy = POLICY.replace(
-        "connect-src 'self'; img-src 'self'",
-        &format!("connect-src 'self'{sockets}{http}; img-src 'self'{http}"),
-    );
+    let policy = POLICY
+        .replace(
+            "connect-src 'self'",
+            &format!("connect-src 'self'{sockets}{http}"),
+        )
+        .replace("img-src 'self'", &format!("img-src 'self'{http}"))
+        .replace("media-src 'self'", &format!("media-src 'self'{http}"));
     HeaderValue::try_from(policy).unwrap_or(HeaderValue::from_static(POLICY))
 }
 
@@ -266,7 +288,8 @@ mod tests {
                 "connect-src 'self'",
                 &format!("connect-src 'self' {socket} {http}"),
             )
-            .replace("img-src 'self'", &format!("img-src 'self' {http}"));
+            .replace("img-src 'self'", &format!("img-src 'self' {http}"))
+            .replace("media-src 'self'", &format!("media-src 'self' {http}"));
         assert_eq!(policy, expected);
     }
 

@@ -4,22 +4,44 @@ use crate::support;
 use crate::support::{TestCluster, http};
 use std::collections::BTreeMap;
 
-/// All files together, without compression and without the encryption module, which is loaded on demand.
-const PAGE_BYTES_MAX: usize = 300_000;
+/// The files that a browser needs to show the chats, without compression.
+const START_BYTES_MAX: usize = 300_000;
+/// The files that it loads later or never, without the encryption module: dialogs, the demo, Chinese, the threat model.
+const ON_DEMAND_BYTES_MAX: usize = 150_000;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
     headers["content-security-policy"].split("; ").collect()
 }
 
-/// Returns the paths of the files that the file at `path` links to.
-fn linked(path: &str, text: &str) -> Vec<String> {
+/// Returns the paths of the files that the file at `path` links to, each with whether it is loaded on demand.
+fn linked(path: &str, text: &str) -> Vec<(String, bool)> {
     let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
     let resolve = |name: &str| match name.strip_prefix("./") {
         Some(name) => Some(format!("{directory}/{name}")),
         None => name.starts_with("chat/").then(|| format!("/{name}")),
     };
-    let paths = text.split(['"', '\'']).filter_map(resolve);
-    paths.filter(|path| path.contains('.')).collect()
+    // A JSDoc `@import` loads nothing.
+    let lines = text.lines().filter(|line| !line.contains("@import"));
+    let paths = lines.flat_map(|line| {
+        let is_on_demand = line.contains("import(") || line.contains("<a href");
+        let paths = line.split(['"', '\'']).filter_map(resolve);
+        paths.map(move |path| (path, is_on_demand))
+    });
+    paths.filter(|(path, _)| path.contains('.')).collect()
+}
+
+fn assert_within_budgets(sizes: &BTreeMap<String, (usize, bool)>) {
+    for (on_demand, bytes_max) in [(false, START_BYTES_MAX), (true, ON_DEMAND_BYTES_MAX)] {
+        let files = sizes
+            .values()
+            .filter(|(_, is_on_demand)| *is_on_demand == on_demand);
+        let total: usize = files.map(|(bytes, _)| bytes).sum();
+        assert!(total < bytes_max, "{total} bytes: {sizes:?}");
+    }
+    assert!(
+        !sizes["/chat/sdk/wire.js"].1 && sizes["/chat/zh.js"].1,
+        "{sizes:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -28,9 +50,9 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
     let port = cluster.nodes[0].client_port;
     let (_, start) = http::get(port, "/").await.unwrap();
     assert!(start.contains("href=\"chat\""), "{start}");
-    let mut wanted = vec!["/chat".to_owned()];
+    let mut wanted = vec![("/chat".to_owned(), false)];
     let mut sizes = BTreeMap::new();
-    while let Some(path) = wanted.pop() {
+    while let Some((path, is_on_demand)) = wanted.pop() {
         if sizes.contains_key(&path) {
             continue;
         }
@@ -62,7 +84,13 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
             assert!(!text.contains(forbidden), "{path}: {forbidden}");
         }
         assert!(!text.contains("https://"), "{path} names another host");
-        wanted.extend(linked(&path, &text));
+        wanted.extend(
+            linked(&path, &text)
+                .into_iter()
+                .map(|(path, is_lazy)| (path, is_lazy || is_on_demand)),
+        );
+        // The files for the start come first.
+        wanted.sort_by_key(|(_, is_on_demand)| !is_on_demand);
         let head = http::exchange(port, "HEAD", &path, &[]).await.unwrap();
         assert_eq!((head.code, head.body.len()), (200, 0), "{path}");
         for name in ["etag", "content-type", "content-security-policy"] {
@@ -76,11 +104,15 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
             http::exchange(port, "GET", &path, &other).await.unwrap().code,
             200
         );
-        sizes.insert(path, text.len());
+        sizes.insert(path, (text.len(), is_on_demand));
     }
-    assert!(sizes.contains_key("/chat/sdk/wire.js"), "{sizes:?}");
-    let total: usize = sizes.values().sum();
-    assert!(total < PAGE_BYTES_MAX, "{sizes:?}");
+    assert_within_budgets(&sizes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_paths_and_methods_are_redirected_or_refused() {
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let port = cluster.nodes[0].client_port;
     let beside = http::exchange(port, "GET", "/chat/", &[]).await.unwrap();
     assert_eq!(
         (beside.code, beside.headers["location"].as_str()),
@@ -102,6 +134,7 @@ async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_ve
     };
     let told = about(cluster.nodes[0].client_port).await;
     assert_eq!(told["registration"], true);
+    assert_eq!(told["nonFriendMessages"], false);
     assert!(told["page"].is_string(), "{told}");
     assert_eq!(about(cluster.nodes[1].client_port).await["page"], told["page"]);
     cluster.register(0, "alice").await;

@@ -1,0 +1,12 @@
+// The parts of the page that are not needed to show the chats.
+
+import { t } from "./i18n.js";
+
+/** A browser does not retry a failed import. @template T @param {Promise<T>} module */
+export const loaded = (module) =>
+  module.catch((cause) => {
+    throw new Error(t`Part of the page could not be loaded. Check your connection and reload.`, { cause });
+  });
+
+/** The messenger requests these in the background, so that they also work during an outage. */
+export const panels = () => loaded(import("./panels.js"));
