@@ -3,6 +3,7 @@
 //! Each class is a last-writer-wins register. Two data centres rarely choose the same class for different devices, because
 //! the search starts at a hash of the device ID. If they do, one device loses it and registers again at its next login.
 
+pub mod credential;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::DeviceClass;
 use crate::placement;
+use credential::Credentials;
 
 /// The maximum length of a device ID in bytes.
 pub const ID_BYTES_MAX: usize = 64;
@@ -99,7 +101,12 @@ pub struct Assignment {
 
 /// An account's named devices. It is stored with postcard, so its fields are fixed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeviceList(BTreeMap<DeviceClass, Device>);
+pub struct DeviceList {
+    devices: BTreeMap<DeviceClass, Device>,
+    /// Encoded separately, because 0.2.0 refuses a longer list.
+    #[serde(skip)]
+    pub credentials: Credentials,
+}
 
 impl DeviceList {
     /// Returns the devices, most recent login first.
@@ -121,7 +128,7 @@ impl DeviceList {
     /// Returns the device that a class was last assigned to, even if it has been removed.
     #[must_use]
     pub fn identity_of(&self, class: DeviceClass) -> Option<&Identity> {
-        self.0.get(&class).map(|device| &device.identity)
+        self.devices.get(&class).map(|device| &device.identity)
     }
 
     /// Returns the `termtyp` that a class stands for.
@@ -133,20 +140,20 @@ impl DeviceList {
     /// Returns whether a device was removed and has not registered since.
     #[must_use]
     pub fn was_removed(&self, id: &str) -> bool {
-        self.class_of(id).is_none() && self.0.values().any(|device| device.identity.id == id)
+        self.class_of(id).is_none() && self.devices.values().any(|device| device.identity.id == id)
     }
 
     /// Returns the recorded login of a class's device in Unix milliseconds, unless it has been removed.
     #[must_use]
     pub fn login_ms(&self, class: DeviceClass) -> Option<i64> {
-        let device = self.0.get(&class).filter(|device| !device.is_removed);
+        let device = self.devices.get(&class).filter(|device| !device.is_removed);
         device.map(|device| device.changed_ms)
     }
 
     /// Returns whether a class has recorded a removal or another login since [`Self::login_ms`]. A later login may hide a removal.
     #[must_use]
     pub fn has_changed_since(&self, class: DeviceClass, login_ms: i64) -> bool {
-        self.0
+        self.devices
             .get(&class)
             .is_some_and(|device| device.changed_ms > login_ms)
     }
@@ -155,7 +162,7 @@ impl DeviceList {
     #[must_use]
     pub fn up_to_date(&self, identity: &Identity, now_ms: i64) -> Option<DeviceClass> {
         let class = self.class_of(&identity.id)?;
-        let device = self.0.get(&class)?;
+        let device = self.devices.get(&class)?;
         let is_fresh = now_ms.saturating_sub(device.changed_ms) < REFRESH_MS;
         (is_fresh && device.identity == *identity).then_some(class)
     }
@@ -178,7 +185,7 @@ impl DeviceList {
                 };
                 evicted = self.evict(kept, constraints.online, now_ms);
                 let class = free.or(evicted.first().copied())?;
-                is_reused = self.0.contains_key(&class);
+                is_reused = self.devices.contains_key(&class);
                 class
             }
         };
@@ -202,11 +209,12 @@ impl DeviceList {
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
         let mut merged = self.clone();
-        for (class, theirs) in &other.0 {
-            if merged.0.get(class).is_none_or(|ours| ours < theirs) {
-                merged.0.insert(*class, theirs.clone());
+        for (class, theirs) in &other.devices {
+            if merged.devices.get(class).is_none_or(|ours| ours < theirs) {
+                merged.devices.insert(*class, theirs.clone());
             }
         }
+        merged.credentials.merge(&other.credentials);
         merged
     }
 
@@ -214,7 +222,7 @@ impl DeviceList {
     #[must_use]
     pub fn released_since(&self, before: &Self) -> Vec<DeviceClass> {
         let is_kept = |class: &DeviceClass, was: &Device| {
-            let device = self.0.get(class);
+            let device = self.devices.get(class);
             device.is_some_and(|device| !device.is_removed && device.identity.id == was.identity.id)
         };
         let released = before.live().filter(|(class, was)| !is_kept(class, was));
@@ -224,14 +232,17 @@ impl DeviceList {
     /// Returns whether [`Self::register`] can have produced the list.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        self.0.iter().all(|(class, Device { identity, .. })| {
-            let resource = identity.resource.as_deref().unwrap_or_default();
-            may_be_named(*class) && identity.id.len() <= ID_BYTES_MAX && resource.len() <= RESOURCE_BYTES_MAX
-        })
+        self.credentials.is_valid()
+            && self.devices.iter().all(|(class, Device { identity, .. })| {
+                let resource = identity.resource.as_deref().unwrap_or_default();
+                may_be_named(*class)
+                    && identity.id.len() <= ID_BYTES_MAX
+                    && resource.len() <= RESOURCE_BYTES_MAX
+            })
     }
 
     fn live(&self) -> impl Iterator<Item = (DeviceClass, &Device)> {
-        let live = self.0.iter().filter(|(_, device)| !device.is_removed);
+        let live = self.devices.iter().filter(|(_, device)| !device.is_removed);
         live.map(|(class, device)| (*class, device))
     }
 
@@ -240,7 +251,7 @@ impl DeviceList {
         let start = (placement::hash(id.as_bytes()) % count as u64) as usize;
         let mut probed = CLASSES.cycle().skip(start).take(count).map(DeviceClass);
         probed.find(|class| {
-            let is_free = match self.0.get(class) {
+            let is_free = match self.devices.get(class) {
                 Some(device) => device.is_removed,
                 None => !constraints.used.contains(class),
             };
@@ -248,10 +259,16 @@ impl DeviceList {
         })
     }
 
-    /// Removes the least recently used devices until `kept` remain.
+    /// Removes the least recently used devices until `kept` remain. Those with a credential go last, because a bot never logs in.
     fn evict(&mut self, kept: usize, online: &BTreeSet<DeviceClass>, now_ms: i64) -> Vec<DeviceClass> {
         let mut live: Vec<_> = self.live().collect();
-        live.sort_by_key(|(class, device)| (online.contains(class), device.changed_ms));
+        live.sort_by_key(|(class, device)| {
+            (
+                online.contains(class),
+                self.credential_of(*class).is_some(),
+                device.changed_ms,
+            )
+        });
         live.truncate(live.len().saturating_sub(kept));
         let evicted: Vec<DeviceClass> = live.into_iter().map(|(class, _)| class).collect();
         self.release(&evicted, now_ms);
@@ -261,18 +278,25 @@ impl DeviceList {
     fn release(&mut self, classes: &[DeviceClass], now_ms: i64) {
         for class in classes {
             if let Some(identity) = self.identity_of(*class).cloned() {
-                self.write(*class, identity, true, now_ms);
+                let changed_ms = self.write(*class, identity, true, now_ms);
+                self.credentials.revoke(*class, changed_ms);
             }
         }
     }
 
-    fn write(&mut self, class: DeviceClass, identity: Identity, is_removed: bool, now_ms: i64) {
-        let earliest = self.0.get(&class).map(|old| old.changed_ms.saturating_add(1));
+    /// Returns the new `changed_ms`.
+    fn write(&mut self, class: DeviceClass, identity: Identity, is_removed: bool, now_ms: i64) -> i64 {
+        let earliest = self
+            .devices
+            .get(&class)
+            .map(|old| old.changed_ms.saturating_add(1));
+        let changed_ms = now_ms.max(earliest.unwrap_or_default());
         let device = Device {
-            changed_ms: now_ms.max(earliest.unwrap_or_default()),
+            changed_ms,
             is_removed,
             identity,
         };
-        self.0.insert(class, device);
+        self.devices.insert(class, device);
+        changed_ms
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves behind.
 
+mod copy;
 mod download;
 mod foreign;
 mod health;

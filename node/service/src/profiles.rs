@@ -1,7 +1,10 @@
 //! Account profiles.
 
+pub mod events;
+
 use crate::error::Error;
 use crate::service::Service;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tim_core::id::AccountId;
 use tim_store::Account;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
@@ -22,10 +25,15 @@ impl Service {
     /// Replaces the fields that `given` has and keeps the others.
     #[crate::boxed]
     pub async fn update_profile(&self, account: &AccountId, given: &TimUserBean) -> Result<(), Error> {
+        let is_changed = AtomicBool::new(false);
         let change = |account: &mut Account| {
-            let merged = merged(profile(account), given).encode_payload(Encoding::Thrift);
+            let present = profile(account);
+            let merged = merged(present.clone(), given);
+            let differs = merged != present;
+            let merged = merged.encode_payload(Encoding::Thrift);
             let fits = merged.len() <= PROFILE_BYTES_MAX;
             if fits {
+                is_changed.fetch_or(differs, Ordering::Relaxed);
                 account.profile = merged.to_vec();
             }
             fits
@@ -36,6 +44,9 @@ impl Service {
             return Err(Error::Invalid(format!(
                 "nodes.usermap: the profile would exceed {PROFILE_BYTES_MAX} bytes"
             )));
+        }
+        if is_changed.load(Ordering::Relaxed) {
+            self.accounts.profile_changed(account);
         }
         Ok(())
     }

@@ -215,6 +215,7 @@ fn run_leader_tasks(node: &Layers, links: Links, supervisor: &mut Supervisor) {
 fn drain_parts(node: &Layers) -> Arc<drain::Parts> {
     Arc::new(drain::Parts {
         runtime: Arc::clone(&node.runtime),
+        service: Arc::clone(&node.service),
         membership: node.membership.clone(),
         control: node.control.clone(),
     })
@@ -227,6 +228,8 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &m
     );
     let events = tim_node_service::messenger::events::run(Arc::clone(&node.service));
     supervisor.run("client events", events);
+    let profile_events = tim_node_service::profiles::events::run(Arc::clone(&node.service));
+    supervisor.run("profile events", profile_events);
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
     supervisor.run("push", push::run(Arc::clone(&node.service.push)));

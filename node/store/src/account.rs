@@ -26,7 +26,7 @@ use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 pub use address::ADDRESS_CREDENTIAL;
-pub use devices::DeviceChange;
+pub use devices::{DeviceAccess, DeviceChange};
 pub use digest::AccountDigest;
 pub use encryption_keys::PutKeys;
 pub use record::Merged;

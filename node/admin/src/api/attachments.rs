@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Admin, Caller, Concerned, Read};
+use crate::access::{Actor, Admin, Caller, Concerned, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::Json;
@@ -43,6 +43,22 @@ pub(super) struct NewUpload {
     media_type: Option<String>,
     /// Size in bytes.
     size: u64,
+}
+
+/// The attachment to copy. Set either `peer` or `room`, and either `toPeer` or `toRoom`.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NewCopy {
+    /// ID of the other account of the message's conversation.
+    peer: Option<String>,
+    /// ID of the message's room.
+    room: Option<String>,
+    /// The message's `number` (its `mid`).
+    number: u64,
+    /// ID of the copy's recipient.
+    to_peer: Option<String>,
+    /// ID of the room that the copy is for.
+    to_room: Option<String>,
 }
 
 /// The message that carries an upload. `peer` or `room` must be the same as in the upload.
@@ -138,18 +154,15 @@ pub(super) async fn usage(
 /// Begins an upload on behalf of an account.
 ///
 /// The account's quota applies. `PUT` the content to the returned path, then send its message.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["admin"]), ("token" = ["bot"])),
     operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewUpload, responses((status = 201, description = "The reserved attachment.", body = Attachment), OrProblem))]
 pub(super) async fn begin_upload(
-    caller: Caller<Admin>,
-    Path(account): Path<String>,
+    actor: Actor,
     Body(given): Body<NewUpload>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
-    let (service, sender) = (
-        Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
-    );
+    let (caller, sender) = (actor.caller, actor.principal);
+    let service = Arc::clone(&caller.service);
     let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
     let work = async move {
         service.accounts.require(&sender.account).await?;
@@ -159,6 +172,35 @@ pub(super) async fn begin_upload(
             .await?)
     };
     let attachment = caller.change("begin_upload", concerned, work).await?;
+    Ok((StatusCode::CREATED, Json(attachment.into())))
+}
+
+/// Copies a message's attachment into a completed upload, to forward it.
+///
+/// The account must be allowed to read the message and to send to the target, and its quota applies. Send the upload's message next.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments", security(("token" = ["admin"])),
+    operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender.")),
+    request_body = NewCopy, responses((status = 201, description = "The completed upload.", body = Attachment), OrProblem))]
+pub(super) async fn copy(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<NewCopy>,
+) -> Result<(StatusCode, Json<Attachment>), Problem> {
+    let (service, sender) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let (source, _) = target(&service, &sender, (given.peer, given.room))?;
+    if given.to_peer.is_some() == given.to_room.is_some() {
+        return Err(Problem::field("toPeer", "set either toPeer or toRoom"));
+    }
+    let (chat, concerned) = target(&service, &sender, (given.to_peer, given.to_room))?;
+    let mid = operations::message_number(&given.number.to_string())?;
+    let work = async move {
+        service.accounts.require(&sender.account).await?;
+        Ok(service.copy_attachment(&sender, (&source, mid), &chat).await?)
+    };
+    let attachment = caller.change("copy_attachment", concerned, work).await?;
     Ok((StatusCode::CREATED, Json(attachment.into())))
 }
 

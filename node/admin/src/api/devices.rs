@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use serde::Serialize;
 use std::sync::Arc;
 use tim_catalogue::protocol;
+use tim_core::device::credential::Purpose;
 use utoipa::ToSchema;
 
 /// An account's named devices.
@@ -34,6 +35,11 @@ pub(super) struct Device {
     last_login_unix_millis: i64,
     /// Whether it has a session.
     online: bool,
+    /// When its credential expires, in Unix milliseconds. Absent without a valid credential.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    credential_expires_unix_millis: Option<i64>,
+    /// Whether it has a bot's credential.
+    bot: bool,
 }
 
 /// Lists an account's named devices.
@@ -61,6 +67,12 @@ pub(super) async fn list(
         resource: device.identity.resource.clone(),
         last_login_unix_millis: device.changed_ms,
         online: sessions.iter().any(|session| session.class == class),
+        credential_expires_unix_millis: list
+            .credential_of(class)
+            .and_then(|credential| service.accounts.credential_expiry_ms(credential)),
+        bot: list
+            .credential_of(class)
+            .is_some_and(|credential| credential.purpose == Purpose::Bot),
     });
     Ok(Json(Devices {
         devices: devices.collect(),
@@ -69,7 +81,7 @@ pub(super) async fn list(
 
 /// Removes a named device and logs it out.
 ///
-/// Its login token no longer resumes a session. It can log in again with the account's password, as a new device.
+/// Its credential is revoked, and its login token no longer resumes a session. It can log in again with the account's password, as a new device.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/devices/{device}", tag = "sessions",
     security(("token" = ["operate"])), operation_id = "removeDevice",
     params(("account" = String, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),

@@ -40,8 +40,16 @@ pub(crate) async fn run(service: Arc<Service>) {
 }
 
 /// Returns the error, or an empty string.
-async fn merge(accounts: Arc<Accounts>, (record, name): (Bytes, Bytes), from: DataCenterNumber) -> String {
-    let merged = async { accounts.merge(&replication::decode(&record, &name)?, from).await };
+async fn merge(
+    accounts: Arc<Accounts>,
+    (record, additions): (Bytes, Bytes),
+    from: DataCenterNumber,
+) -> String {
+    let merged = async {
+        accounts
+            .merge(&replication::decode(&record, &additions)?, from)
+            .await
+    };
     match Box::pin(merged).await {
         Ok(()) => String::new(),
         Err(report) => format!("{} {}", report.cause().code, report.observed()),
@@ -55,15 +63,15 @@ impl accounts_server::Accounts for Handler {
         request: Request<MergeAccountsRequest>,
     ) -> Result<Response<MergeAccountsResponse>, Status> {
         let from = crate::caller(&request)?;
-        let MergeAccountsRequest { records, names } = request.into_inner();
+        let MergeAccountsRequest { records, additions } = request.into_inner();
         if records.len() > RECORDS_MAX as usize {
             return Err(Status::invalid_argument(format!(
                 "more than {RECORDS_MAX} records"
             )));
         }
         let accounts = Arc::clone(&self.0);
-        let names = names.into_iter().chain(std::iter::repeat(Bytes::new()));
-        let records = records.into_iter().zip(names);
+        let additions = additions.into_iter().chain(std::iter::repeat(Bytes::new()));
+        let records = records.into_iter().zip(additions);
         let merges =
             futures::stream::iter(records).map(move |record| merge(Arc::clone(&accounts), record, from));
         // Spawned, so that a broken connection cannot come between a commit and the closing of sessions.
@@ -76,14 +84,14 @@ impl accounts_server::Accounts for Handler {
         &self,
         request: Request<CreateAccountRequest>,
     ) -> Result<Response<CreateAccountResponse>, Status> {
-        let CreateAccountRequest { record, name } = request.into_inner();
-        let wanted = replication::decode(&record, &name).map_err(|report| crate::status(&report))?;
+        let CreateAccountRequest { record, additions } = request.into_inner();
+        let wanted = replication::decode(&record, &additions).map_err(|report| crate::status(&report))?;
         let created = Box::pin(self.0.create_for_peer(&wanted)).await;
         let (created, record) = created.map_err(|report| crate::status(&report))?;
         Ok(Response::new(CreateAccountResponse {
             created,
             record: record.encode().into(),
-            name: record.encode_name().into(),
+            additions: record.encode_additions().into(),
         }))
     }
 
@@ -97,7 +105,7 @@ impl accounts_server::Accounts for Handler {
         let found = found.map_err(|report| crate::status(&report))?;
         let response = found.map(|record| FetchAccountResponse {
             record: Some(record.encode().into()),
-            name: record.encode_name().into(),
+            additions: record.encode_additions().into(),
         });
         Ok(Response::new(response.unwrap_or_default()))
     }

@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
+use crate::device::credential::{AccessVersion, Credentials};
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
+use crate::placement;
 
 pub use name::{NameBinding, NameDigest};
 
@@ -171,6 +173,21 @@ impl Stamps {
         }
     }
 
+    /// Returns the version that a revocation changes.
+    #[must_use]
+    pub fn access_version(&self, name: Option<NameBinding>) -> AccessVersion {
+        // The password counts by itself, because a later revocation may hide the one that came with it.
+        let password = CredentialVersion {
+            rehashes: 0,
+            ..self.credential
+        };
+        let versions = postcard::to_extend(&(self.revoked, password), Vec::new()).unwrap_or_default();
+        AccessVersion {
+            revocations: placement::hash(&versions),
+            name: name.map(|name| name.digest),
+        }
+    }
+
     /// Returns numbers for the credential, the profile and the block that never fall in a merge.
     #[must_use]
     pub fn progress(&self) -> [u64; 3] {
@@ -208,7 +225,7 @@ pub struct LiveAccount {
     pub devices: DeviceList,
     /// The end-to-end encryption keys.
     pub keys: Option<Box<AccountKeys>>,
-    /// Travels beside the record, because 0.2.0 refuses a longer one; see [`AccountRecord::encode_name`].
+    /// Travels beside the record, because 0.2.0 refuses a longer one; see [`AccountRecord::encode_additions`].
     #[serde(skip)]
     pub name: Option<NameBinding>,
 }
@@ -239,15 +256,8 @@ impl LiveAccount {
     /// Returns whether the sessions and tokens that were granted under `before` must end.
     #[must_use]
     pub fn revokes(&self, before: &Self) -> bool {
-        // The credential counts by itself, because a later revocation may hide the one that came with it.
-        let password = |account: &Self| CredentialVersion {
-            rehashes: 0,
-            ..account.stamps.credential
-        };
-        self.stamps.revoked != before.stamps.revoked
-            || password(self) != password(before)
-            || (self.is_duplicate() && !before.is_duplicate())
-            || (self.name.zip(before.name)).is_some_and(|(name, before)| name.digest != before.digest)
+        let version = |account: &Self| account.stamps.access_version(account.name);
+        version(self).revokes(&version(before)) || (self.is_duplicate() && !before.is_duplicate())
     }
 
     /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account that was created at
@@ -378,22 +388,37 @@ impl AccountRecord {
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
-    /// Encodes the name binding. The result is empty if there is none.
+    /// Encodes the fields that 0.2.0 lacks: the name binding and the devices' credentials. The result is empty if there are none.
     #[must_use]
-    pub fn encode_name(&self) -> Vec<u8> {
-        let name = self.live().and_then(|account| account.name);
-        name.and_then(|name| postcard::to_extend(&name, Vec::new()).ok())
+    pub fn encode_additions(&self) -> Vec<u8> {
+        let additions = self
+            .live()
+            .map(|account| (account.name, &account.devices.credentials));
+        let additions = additions.filter(|(name, credentials)| name.is_some() || !credentials.is_empty());
+        additions
+            .and_then(|additions| postcard::to_extend(&additions, Vec::new()).ok())
             .unwrap_or_default()
     }
 
-    /// Decodes the results of [`Self::encode`] and [`Self::encode_name`].
+    /// Decodes the results of [`Self::encode`] and [`Self::encode_additions`].
     ///
     /// # Errors
     /// As for [`Self::decode`].
-    pub fn decode_with_name(bytes: &[u8], name: &[u8]) -> Result<Self, MalformedRecord> {
-        let name = (!name.is_empty()).then(|| postcard::from_bytes(name)).transpose();
-        let name = name.map_err(|_| MalformedRecord("invalid name binding"))?;
-        Ok(Self::decode(bytes)?.with_name(name))
+    pub fn decode_with_additions(bytes: &[u8], additions: &[u8]) -> Result<Self, MalformedRecord> {
+        let (mut record, invalid) = (
+            Self::decode(bytes)?,
+            MalformedRecord("invalid name binding or credentials"),
+        );
+        if let AccountState::Live(account) = &mut record.state
+            && !additions.is_empty()
+        {
+            let decoded = postcard::from_bytes::<(Option<NameBinding>, Credentials)>(additions);
+            (account.name, account.devices.credentials) = decoded.map_err(|_| invalid)?;
+            if !account.devices.is_valid() {
+                return Err(invalid);
+            }
+        }
+        Ok(record)
     }
 
     /// Decodes and validates the result of [`Self::encode`].

@@ -1,5 +1,6 @@
 use proptest::prelude::*;
 
+use super::credential::{AccessVersion, Credential, Lookup, Purpose};
 use super::*;
 
 static NONE: BTreeSet<DeviceClass> = BTreeSet::new();
@@ -94,13 +95,88 @@ fn removal_wins_a_merge_even_if_the_clock_went_back() {
     assert!(merged.was_removed("phone"));
 }
 
+const VERSION: AccessVersion = AccessVersion {
+    revocations: 1,
+    name: None,
+};
+
+fn issue(list: &mut DeviceList, id: &str, token: u8, now_ms: i64) -> bool {
+    list.issue(&Credential {
+        digest: [token; 32],
+        device: id.to_owned(),
+        purpose: Purpose::Login,
+        issued_ms: now_ms,
+        expires_ms: i64::MAX,
+        version: VERSION,
+    })
+}
+
+fn accepts(list: &DeviceList, token: u8) -> bool {
+    matches!(list.find_credential(&[token; 32], &VERSION), Lookup::Found(..))
+}
+
+#[test]
+fn credential_survives_logins_and_ends_with_its_replacement_or_its_account_version() {
+    let mut list = DeviceList::default();
+    assert!(!issue(&mut list, "phone", 1, 0));
+    register(&mut list, "phone", 0);
+    assert!(issue(&mut list, "phone", 1, 0));
+    register(&mut list, "phone", 2 * REFRESH_MS);
+    assert!(accepts(&list, 1));
+    let revoked = AccessVersion {
+        revocations: 2,
+        ..VERSION
+    };
+    assert_eq!(list.find_credential(&[1; 32], &revoked), Lookup::Revoked);
+    let before = list.clone();
+    issue(&mut list, "phone", 2, 0);
+    let merged = before.merge(&list);
+    assert_eq!((accepts(&merged, 1), accepts(&merged, 2)), (false, true));
+    list.credentials.revoke_all();
+    assert!(!accepts(&merged.merge(&list), 2));
+}
+
+#[test]
+fn removed_credential_is_revived_by_no_later_login() {
+    let mut uninformed = DeviceList::default();
+    register(&mut uninformed, "phone", 0);
+    let mut there = uninformed.clone();
+    issue(&mut there, "phone", 1, 10);
+    for mut here in [there.clone(), uninformed] {
+        here.remove("phone", 20);
+        let mut refreshed = there.clone();
+        register(&mut refreshed, "phone", 2 * REFRESH_MS);
+        assert!(!accepts(&here.merge(&refreshed), 1));
+        register(&mut here, "phone", 30);
+        assert!(!accepts(&here.merge(&there), 1));
+        issue(&mut here, "phone", 2, 30);
+        assert!(accepts(&here.merge(&refreshed), 2));
+    }
+}
+
+#[test]
+fn device_with_a_credential_is_evicted_after_those_without() {
+    let mut list = DeviceList::default();
+    register(&mut list, "bot", 0);
+    issue(&mut list, "bot", 1, 0);
+    for index in 0..2 * DEVICES_MAX {
+        register(&mut list, &index.to_string(), 100);
+    }
+    assert!(accepts(&list, 1));
+}
+
 fn lists() -> impl Strategy<Value = DeviceList> {
     proptest::collection::vec((0..80_u8, any::<bool>(), 0..20_i64), 0..60).prop_map(|steps| {
         let mut list = DeviceList::default();
         for (id, removes, now_ms) in steps {
             match removes {
                 true => drop(list.remove(&id.to_string(), now_ms)),
-                false => drop(register(&mut list, &id.to_string(), now_ms)),
+                false => {
+                    register(&mut list, &id.to_string(), now_ms);
+                    if id.is_multiple_of(2) {
+                        issue(&mut list, &id.to_string(), id, now_ms);
+                    }
+                }
             }
         }
         list

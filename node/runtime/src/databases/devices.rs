@@ -5,6 +5,7 @@ use tim_catalogue::Report;
 use tim_core::device::DeviceList;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
 use tim_core::placement;
+use tim_store::account::DeviceAccess;
 use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
 
 impl Databases {
@@ -21,6 +22,15 @@ impl Databases {
     pub async fn device_list(&self, account: &AccountId) -> Result<DeviceList, Report> {
         let mut lists = self.device_lists(std::slice::from_ref(account)).await?;
         Ok(lists.pop().unwrap_or_default())
+    }
+
+    /// Returns what an account's credentials are checked against, or `None` if the account does not exist.
+    #[crate::boxed]
+    pub async fn device_access(&self, account: &AccountId) -> Result<Option<DeviceAccess>, Report> {
+        self.at(account.as_bytes(), false, |database, epoch| async move {
+            database.device_access(epoch, account).await
+        })
+        .await
     }
 
     /// Changes an account's named devices atomically. Returns `None` if the account does not exist.

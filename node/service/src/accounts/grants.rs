@@ -35,6 +35,19 @@ struct Entry {
     /// The session is raising the account's stamp itself and must not be logged out for that.
     is_changing_password: bool,
     token: TokenUse,
+    proof: Proof,
+    /// The login gave a device ID.
+    is_named: bool,
+}
+
+/// What a session has authenticated with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proof {
+    Password,
+    /// A login token or a JWT.
+    Token,
+    /// A device credential.
+    Credential,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -66,13 +79,21 @@ impl Default for Grants {
 
 impl Grants {
     /// Registers a new session.
-    pub(super) fn grant(self: &Arc<Self>, account: AccountId, stamp: SecurityStamp) -> Grant {
+    pub(super) fn grant(
+        self: &Arc<Self>,
+        account: AccountId,
+        stamp: SecurityStamp,
+        proof: Proof,
+        is_named: bool,
+    ) -> Grant {
         let session = random::session_id();
         let entry = Entry {
             account,
             stamp,
             is_changing_password: false,
             token: TokenUse::None,
+            proof,
+            is_named,
         };
         self.entries.lock().insert(session, entry);
         Grant {
@@ -95,6 +116,14 @@ impl Grants {
         self.entries.lock().get(&session).map(|entry| entry.stamp)
     }
 
+    /// Returns a session's stamp, its proof, and whether it has named its device.
+    pub(super) fn login(&self, session: SessionId) -> Option<(SecurityStamp, Proof, bool)> {
+        let entries = self.entries.lock();
+        entries
+            .get(&session)
+            .map(|entry| (entry.stamp, entry.proof, entry.is_named))
+    }
+
     /// Returns whether a session was granted under an older stamp than its account's `current` one.
     pub(super) fn is_revoked(&self, session: SessionId, current: SecurityStamp) -> bool {
         let entries = self.entries.lock();
@@ -113,7 +142,9 @@ impl Grants {
     pub(super) fn end_password_change(&self, session: SessionId, stamp: Option<SecurityStamp>) {
         if let Some(entry) = self.entries.lock().get_mut(&session) {
             entry.is_changing_password = false;
-            entry.stamp = stamp.unwrap_or(entry.stamp);
+            if let Some(stamp) = stamp {
+                (entry.stamp, entry.proof) = (stamp, Proof::Password);
+            }
         }
     }
 

@@ -1,6 +1,6 @@
 //! Logins of sessions.
 
-use super::grants::Grant;
+use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
 use super::token_sessions::Presented;
 use super::{Asker, Verified, devices, revocation};
@@ -27,6 +27,7 @@ pub(super) struct Authenticated {
     pub(super) reread: Option<Instant>,
     /// The login token, which is claimed only after every other check has passed.
     pub(super) token: Option<Presented>,
+    pub(super) proof: Proof,
 }
 
 impl Authenticated {
@@ -39,6 +40,7 @@ impl Authenticated {
             stamp: None,
             reread: None,
             token: None,
+            proof: Proof::Token,
         }
     }
 
@@ -46,6 +48,7 @@ impl Authenticated {
         Self {
             stamp: verified.stamp,
             reread: verified.reread,
+            proof: Proof::Password,
             ..Self::new(verified.account, auth)
         }
     }
@@ -73,6 +76,14 @@ pub struct LoggedIn {
 #[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let asker = Asker::client(from);
+    if let Some(credential) = auth
+        .extend
+        .as_ref()
+        .and_then(|extend| extend.get(login::CREDENTIAL))
+    {
+        let principal = Box::pin(accounts.by_credential((auth, credential), asker)).await?;
+        return Box::pin(admit(accounts, auth, principal)).await;
+    }
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let Some(token) = token else {
         let verified = by_password(accounts, auth, asker)
@@ -105,7 +116,7 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
 /// The rest of a login's `extend` is shown to other accounts.
 fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
     let count = extend.len();
-    extend.retain(|key, _| ![login::DEVICE, login::EXTENSIONS].contains(&key.as_str()));
+    extend.retain(|key, _| ![login::CREDENTIAL, login::DEVICE, login::EXTENSIONS].contains(&key.as_str()));
     (count == 0 || !extend.is_empty()).then_some(extend)
 }
 
@@ -126,6 +137,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         stamp,
         reread,
         token,
+        proof,
     } = principal;
     let mut blocked = accounts.runtime.databases.blocked_until(&account).await?;
     if blocked.is_some() && accounts.replicates() {
@@ -151,8 +163,10 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         Box::pin(token.check(accounts, &device)).await?;
     }
     let logged_in_ms = Box::pin(devices::admit(&accounts.runtime, &account, &device)).await?;
-    let class = Box::pin(device.register(&accounts.runtime, &account)).await?;
-    let grant = accounts.grants.grant(account.clone(), stamp);
+    let class = Box::pin(device.register(&accounts.runtime, &account, proof)).await?;
+    let grant = accounts
+        .grants
+        .grant(account.clone(), stamp, proof, device.is_explicit());
     if let Some(token) = &token {
         Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;
     }

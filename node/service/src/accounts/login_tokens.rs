@@ -1,5 +1,6 @@
 //! Tokens that stand for a login: ours, which open one session, and those of another user system.
 
+use super::grants::Proof;
 use super::login::Authenticated;
 use super::token_sessions::Presented;
 use super::{Accounts, Asker, LoginName, Verified, jwt, revocation};
@@ -134,6 +135,7 @@ impl Accounts {
             extend: owner.extend.or_else(|| auth.extend.clone()),
             stamp: Some(current),
             reread: None,
+            proof: Proof::Token,
             // Not taken yet: who has named somebody else by mistake, is to come again later, or came while a database was away, has
             // another try.
             token: Some(Presented {

@@ -130,7 +130,7 @@ impl Accounts {
         };
         let record = response
             .record
-            .map(|record| replication::decode(&record, &response.name));
+            .map(|record| replication::decode(&record, &response.additions));
         record.transpose().map_err(|_| NoResponse::Failed)
     }
 }

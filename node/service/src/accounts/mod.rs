@@ -5,9 +5,11 @@ mod addresses;
 mod asker;
 pub mod blocks;
 mod callback;
+pub mod credentials;
 pub mod deletion;
 mod devices;
 mod existing;
+mod finding;
 pub mod grants;
 pub mod imported;
 mod jwt;
@@ -44,7 +46,9 @@ pub use passwords::hash_once as hash_password;
 use passwords::{HashError, PasswordWorkers};
 use remembered::Remembered;
 use std::sync::Arc;
+use tim_core::id::AccountId;
 use tim_node_runtime::Runtime;
+use tim_node_runtime::coalescing::CoalescingQueue;
 use users::Users;
 pub use verification::Verified;
 
@@ -67,6 +71,9 @@ pub struct Accounts {
     /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
     token_guesses: AddressRate,
     address_rates: AddressRates,
+    find_rates: finding::FindRates,
+    /// The accounts whose `profile` event has yet to be sent.
+    pub(crate) profile_changes: CoalescingQueue<AccountId, ()>,
     /// Tokens of another user system, where such are taken.
     tokens: Option<jwt::Tokens>,
     /// Whose the users are.
@@ -104,6 +111,8 @@ impl Accounts {
                 config.limits.failed_logins_per_address_per_minute,
             ),
             address_rates: AddressRates::new(&config.limits),
+            find_rates: finding::FindRates::default(),
+            profile_changes: CoalescingQueue::default(),
             existing: Existing::new(&config.accounts.deletion),
             lookups: lookups::Lookups::default(),
             deletion_news: DeletionNews::default(),
@@ -111,5 +120,14 @@ impl Accounts {
             users: Users::new(config, board),
             callback: Callback::new(&config.accounts.callback, Arc::clone(board)),
         })
+    }
+
+    /// Queues the `profile` event. Every path that changes a stored profile calls this after the commit.
+    pub(crate) fn profile_changed(&self, account: &AccountId) {
+        if self.profile_changes.push(account.clone(), |()| ()).is_none() {
+            self.runtime
+                .metrics
+                .client_events(1, tim_wire::extension::event::PROFILE, "dropped");
+        }
     }
 }

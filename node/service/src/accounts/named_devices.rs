@@ -1,5 +1,6 @@
 //! Maps a login to its device's class, and removes devices. The rules are in [`tim_core::device`].
 
+use super::grants::Proof;
 use super::{Accounts, devices};
 use crate::error::Error;
 use std::collections::BTreeSet;
@@ -38,7 +39,8 @@ impl LoginDevice {
         let id = named_device(auth);
         let identity = match id {
             Some(_) if !is_enabled => return Err(Error::FeatureLevelTooLow(Feature::Messenger.level())),
-            Some(id) => Identity::explicit(id, termtyp, resource).ok_or_else(invalid_id)?,
+            Some(id) => Identity::explicit(id, termtyp, resource)
+                .ok_or_else(|| invalid_id("extend[\"tim.device\"]"))?,
             None if is_enabled && is_per_device => Identity::implicit(termtyp, resource),
             None if is_enabled && device::may_be_named(termtyp) => Identity::implicit(termtyp, None),
             None => return Ok(Self::Unnamed(termtyp)),
@@ -52,6 +54,16 @@ impl LoginDevice {
             identity,
             list,
             is_explicit: id.is_some(),
+        })
+    }
+
+    /// A bot's device, which never logs in.
+    pub(super) async fn bot(runtime: &Runtime, account: &AccountId, id: &str) -> Result<Self, Error> {
+        let identity = Identity::explicit(id, DeviceClass(0), Some("bot"));
+        Ok(Self::Named {
+            identity: identity.ok_or_else(|| invalid_id("device"))?,
+            list: Box::pin(runtime.databases.device_list(account)).await?,
+            is_explicit: true,
         })
     }
 
@@ -71,11 +83,12 @@ impl LoginDevice {
         }
     }
 
-    /// Records the login and returns the device's class.
+    /// Records the login and returns the device's class. A credential does not bring back a device that was removed meanwhile.
     pub(super) async fn register(
         &self,
         runtime: &Runtime,
         account: &AccountId,
+        proof: Proof,
     ) -> Result<DeviceClass, Error> {
         let (identity, now_ms) = match self {
             Self::Unnamed(class) => return Ok(*class),
@@ -94,10 +107,14 @@ impl LoginDevice {
                 reserved,
                 online,
             };
+            if proof == Proof::Credential && list.class_of(&identity.id).is_none() {
+                return Err(Error::WrongToken);
+            }
             list.register(identity, constraints, now_ms)
+                .ok_or_else(no_free_class)
         };
         let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await?;
-        let assigned = assigned.ok_or(Error::WrongPassword)?.ok_or_else(no_free_class)?;
+        let assigned = assigned.ok_or(Error::WrongPassword)??;
         devices::log_out_classes(runtime, account, &assigned.evicted).await;
         if assigned.is_reused && runtime.session_cursors.of(assigned.class) == assigned.class {
             let reset = Box::pin(runtime.databases.reset_cursors(account, assigned.class));
@@ -109,9 +126,9 @@ impl LoginDevice {
     }
 }
 
-fn invalid_id() -> Error {
+fn invalid_id(field: &str) -> Error {
     Error::Invalid(format!(
-        "extend[\"tim.device\"]: must be 1 to {} bytes without control characters",
+        "{field}: must be 1 to {} bytes without control characters",
         device::ID_BYTES_MAX
     ))
 }

@@ -68,7 +68,7 @@ impl Accounts {
             AccountRecord::new(account.id.clone(), account.created_ns, hash, profile).with_name(account.name);
         let response = request_creation(data_centers, registrar, &wanted).await;
         let response = response.map_err(|reason| unavailable(&reason))?;
-        let record = replication::decode(&response.record, &response.name)
+        let record = replication::decode(&response.record, &response.additions)
             .map_err(|report| unavailable(report.observed()))?;
         self.merge(&record, registrar).await?;
         Ok(if response.created {
@@ -119,7 +119,7 @@ async fn request_creation(
 ) -> Result<CreateAccountResponse, String> {
     let request = CreateAccountRequest {
         record: wanted.encode().into(),
-        name: wanted.encode_name().into(),
+        additions: wanted.encode_additions().into(),
     };
     let connected = timeout(CONNECT_TIMEOUT, data_centers.connected(registrar)).await;
     let mut channel = connected.map_err(|_| "not connected")?;

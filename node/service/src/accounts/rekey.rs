@@ -72,7 +72,8 @@ pub(crate) async fn rekey(
 fn needs_rekey(summary: &Summary) -> bool {
     let is_member = match summary.relationship {
         Relationship::Direct(_) => true,
-        Relationship::Room(standing) => standing.is_member(),
+        // An invited account gets grants too.
+        Relationship::Room(standing) => standing.is_member() || standing.is_invited(),
     };
     summary.is_encrypted && is_member
 }

@@ -11,8 +11,8 @@ use tim_store::Merged;
 const REKEY_WAIT: Duration = Duration::from_secs(2);
 
 /// Decodes a record from another data centre.
-pub fn decode(bytes: &[u8], name: &[u8]) -> Result<AccountRecord, Report> {
-    AccountRecord::decode_with_name(bytes, name)
+pub fn decode(bytes: &[u8], additions: &[u8]) -> Result<AccountRecord, Report> {
+    AccountRecord::decode_with_additions(bytes, additions)
         .map_err(|error| Report::new(&causes::ACCOUNT_RECORD_MALFORMED, error.to_string()))
 }
 
@@ -49,6 +49,9 @@ impl Accounts {
                 }
                 // An account that was unknown here has no sessions.
                 if let Some(before) = before {
+                    if account.profile != before.profile {
+                        self.profile_changed(&after.id);
+                    }
                     Box::pin(end_sessions(self, &after.id, before, account)).await;
                 }
             }

@@ -9,6 +9,7 @@ use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, RoomId};
 use tim_core::placement;
 use tim_federation::{Address, Conversation, RoomName};
@@ -49,6 +50,15 @@ enum Scope {
     Room(RoomId),
     /// For administrators, who need not be members.
     Any(ConversationId),
+}
+
+impl From<&Chat> for Scope {
+    fn from(chat: &Chat) -> Self {
+        match chat {
+            Chat::Peer(peer) => Self::Peer(peer.clone()),
+            Chat::Room(room) => Self::Room(room.clone()),
+        }
+    }
 }
 
 fn signed(number: u64) -> i64 {
@@ -147,6 +157,26 @@ impl Service {
         })
     }
 
+    /// Returns a finished upload for `target` with the content of a message's attachment. An administrator has only the
+    /// account's permissions.
+    #[crate::boxed]
+    pub async fn copy_attachment(
+        &self,
+        principal: &Principal,
+        (source, mid): (&Chat, Mid),
+        target: &Chat,
+    ) -> Result<TimAttachment, Error> {
+        self.require_feature(Feature::Credentials)?;
+        let (owner, scope) = (&principal.account, Scope::from(source));
+        let permit = self.attachments.admit_download(owner)?;
+        let source = Box::pin(self.locate(owner, &scope, mid)).await?;
+        let upload = self.begin_upload(principal, target, &source.name, &source.media_type, source.size);
+        let upload = upload.await?;
+        let id = parse_id(&upload.id).ok_or(AttachmentError::NoSuchUpload)?;
+        Box::pin(self.attachments.fill_from((permit, source), (owner.clone(), id))).await?;
+        Ok(upload)
+    }
+
     /// Stores the content of an upload. The future must not be dropped, or a failed upload is left to the sweep.
     #[crate::boxed]
     pub async fn receive_upload(
@@ -211,10 +241,9 @@ impl Service {
         chat: &Chat,
         mid: Mid,
     ) -> Result<TimAttachment, Error> {
-        let scope = match chat {
-            _ if principal.is_administered => Scope::Any(chat.conversation(&principal.account)),
-            Chat::Peer(peer) => Scope::Peer(peer.clone()),
-            Chat::Room(room) => Scope::Room(room.clone()),
+        let scope = match principal.is_administered {
+            true => Scope::Any(chat.conversation(&principal.account)),
+            false => chat.into(),
         };
         self.require_messenger()?;
         let (account, access) = match scope {
@@ -271,7 +300,7 @@ impl Service {
             }
         };
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
-        let entry = entry.filter(|entry| visibility.shows(entry.seq));
+        let entry = entry.filter(|entry| visibility.shows(entry));
         let entry = entry.ok_or(AttachmentError::NotFound)?;
         let message = Envelope::open(&entry.body).and_then(Envelope::message);
         let id = message

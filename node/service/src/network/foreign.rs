@@ -84,6 +84,7 @@ impl Service {
                         true
                     };
                     databases.change_account(account, &replace).await?;
+                    self.accounts.profile_changed(account);
                 }
             }
         }

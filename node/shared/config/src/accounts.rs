@@ -28,6 +28,11 @@ pub struct Accounts {
     pub strangers_may_write: bool,
     /// Allows users to delete their own accounts, after confirming their password.
     pub self_deletion: bool,
+    /// Lifetime of a device credential, with which a client stays logged in, in seconds. A lower value also applies to
+    /// existing credentials, and 0 disables them. Bot credentials are not affected.
+    pub device_credential_seconds: u64,
+    /// Allows users to find an account by its exact login name.
+    pub find_by_name: bool,
     /// External user database.
     pub database: UserDatabase,
     /// Login with JSON Web Tokens.
@@ -102,6 +107,8 @@ impl Default for Accounts {
             users: Users::default(),
             strangers_may_write: false,
             self_deletion: true,
+            device_credential_seconds: 90 * 86_400,
+            find_by_name: true,
             database: UserDatabase::default(),
             jwt: JsonWebTokens::default(),
             callback: LoginCallback::default(),
@@ -151,6 +158,8 @@ impl Accounts {
         self.database.validate(self.users)?;
         self.jwt.validate(self.ids)?;
         self.callback.validate()?;
+        let lifetime = self.device_credential_seconds;
+        LoadError::in_range("accounts.device_credential_seconds", lifetime, 0..=315_360_000)?;
         LoadError::in_range(
             "accounts.deletion.settle_seconds",
             self.deletion.settle_seconds,

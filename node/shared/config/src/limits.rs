@@ -63,6 +63,9 @@ pub struct Limits {
     /// Rate limit and burst size for one account's friend requests, blocks, joins and other changes towards one account or
     /// room, per node and minute. Excess requests fail with 5104. 0 disables the limit.
     pub relationship_changes_per_minute: u32,
+    /// Rate limit and burst size for one account's lookups of login names, per node and minute. Excess requests fail with
+    /// 5104. 0 disables the limit.
+    pub account_lookups_per_minute: u32,
     /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails with 4111. The admin
     /// APIs can exceed it.
     pub rooms_per_account_max: u32,
@@ -127,6 +130,7 @@ impl Default for Limits {
             failed_logins_per_address_per_minute: 600,
             registrations_per_address_per_minute: 600,
             relationship_changes_per_minute: 100,
+            account_lookups_per_minute: 30,
             rooms_per_account_max: 10_000,
             rooms_from_non_friends_max: 1_000,
             blocks_from_non_friends_max: 1_000,
@@ -240,6 +244,10 @@ impl Limits {
             (
                 "limits.relationship_changes_per_minute",
                 self.relationship_changes_per_minute,
+            ),
+            (
+                "limits.account_lookups_per_minute",
+                self.account_lookups_per_minute,
             ),
             ("limits.node_requests_per_second", self.node_requests_per_second),
             (

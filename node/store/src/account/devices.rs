@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use tim_core::border::account::Stamps;
 use tim_core::device::DeviceList;
+use tim_core::device::credential::AccessVersion;
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass, Epoch};
 use tim_core::placement;
 
+use super::SecurityStamp;
 use crate::admit::{Admitted, Wanted};
+use crate::contents::Fields;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -22,6 +27,17 @@ use crate::transaction::{Transaction, summary};
 /// Changes a list, given the classes that have cursors. It may run more than once.
 pub type DeviceChange<'a, T> = &'a (dyn Fn(&mut DeviceList, &BTreeSet<DeviceClass>) -> T + Send + Sync);
 
+/// What a device's credential is checked against.
+#[derive(Debug, Clone)]
+pub struct DeviceAccess {
+    /// The account's security stamp.
+    pub stamp: SecurityStamp,
+    /// The account's replicated version.
+    pub version: AccessVersion,
+    /// Its devices and their credentials.
+    pub devices: DeviceList,
+}
+
 const BY_LIST_ROW: [KeyColumn; 4] = [
     KeyColumn::Number("place"),
     KeyColumn::Number("slot"),
@@ -29,7 +45,7 @@ const BY_LIST_ROW: [KeyColumn; 4] = [
     KeyColumn::Bytes("conversation"),
 ];
 
-pub(super) fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
         table: &ACCOUNT_CONVERSATION,
         column: "sealed",
@@ -70,7 +86,7 @@ impl Database {
                     let index = read::place(&row, 0).map_err(|error| self.error(error))?;
                     let sealed = row.try_get_by_index(1).map_err(|error| self.error(error))?;
                     let [owner, key] = &wanted[index].keys;
-                    lists[index] = Ok(self.decrypt(place(&[owner, key]), sealed)?);
+                    lists[index] = Ok(self.open_devices([owner, key], sealed)?);
                 }
                 Ok((transaction, lists))
             })
@@ -113,6 +129,48 @@ impl Database {
         .await
     }
 
+    /// Returns what an account's credentials are checked against, or `None` if the account does not exist.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn device_access(
+        &self,
+        epoch: Epoch,
+        account: &AccountId,
+    ) -> Result<Option<DeviceAccess>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(account.as_bytes(), epoch, Access::Read)
+                    .await?;
+                // The account first: a revocation between the two reads then shows in the devices.
+                let Some(stored) = transaction.account(account, "").await? else {
+                    return Ok((transaction, None));
+                };
+                let stamps = stored
+                    .stamps
+                    .unwrap_or_else(|| Stamps::initial(stored.account.created_ns, 0));
+                let access = DeviceAccess {
+                    stamp: stored.account.security_stamp(),
+                    version: stamps.access_version(stored.account.name),
+                    devices: transaction.device_list(account).await?.0,
+                };
+                Ok((transaction, Some(access)))
+            })
+        })
+        .await
+    }
+
+    /// Decrypts the list, and the credentials that follow it from feature level 3 on.
+    pub(super) fn open_devices(&self, keys: [&RowKey; 2], sealed: Vec<u8>) -> Result<DeviceList, StoreError> {
+        let plain = self.open_sealed(place(&keys), sealed)?;
+        let undecodable = |_: postcard::Error| self.undecodable(&ACCOUNT_CONVERSATION);
+        let mut fields = Fields(&plain);
+        let mut list: DeviceList = fields.required().map_err(undecodable)?;
+        list.credentials = fields.added().map_err(undecodable)?;
+        Ok(list)
+    }
+
     fn device_keys(&self, account: &AccountId) -> [RowKey; 2] {
         [self.keys().account(account), self.keys().devices(account)]
     }
@@ -134,8 +192,19 @@ impl Transaction {
         };
         let error = |error| self.database.error(error);
         let sealed = row.try_get_by_index(0).map_err(error)?;
-        let list = self.database.decrypt(place(&[&owner, &key]), sealed)?;
+        let list = self.database.open_devices([&owner, &key], sealed)?;
         Ok((list, row.try_get_by_index(1).map_err(error)?))
+    }
+
+    /// Revokes the credentials of an account's devices. The account's row must be locked.
+    pub(super) async fn revoke_credentials(&mut self, account: &AccountId) -> Result<(), StoreError> {
+        let (before, version) = self.device_list(account).await?;
+        let mut after = before.clone();
+        after.credentials.revoke_all();
+        if after != before {
+            self.write_devices(account, &after, version + 1).await?;
+        }
+        Ok(())
     }
 
     /// The account's row must be locked.
@@ -146,12 +215,20 @@ impl Transaction {
         version: i64,
     ) -> Result<(), StoreError> {
         let [owner, key] = self.database.device_keys(account);
+        // The level rises in one data centre after the other, and a credential from one that is ahead must not be lost.
+        let is_enabled = self.database.features().enables(Feature::Credentials);
+        let sealed = match list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {
+            true => self
+                .database
+                .encrypt(place(&[&owner, &key]), &(list, &list.credentials))?,
+            false => self.database.encrypt(place(&[&owner, &key]), list)?,
+        };
         let row = vec![
             Cell::Number(i64::from(placement::slot(account.as_bytes()).0)),
             Cell::bytes(&owner),
             Cell::bytes(&key),
             Cell::Number(DEVICES),
-            Cell::Bytes(self.database.encrypt(place(&[&owner, &key]), list)?),
+            Cell::Bytes(sealed),
             Cell::Number(version),
         ];
         self.upsert(&ACCOUNT_CONVERSATION, vec![row]).await

@@ -8,7 +8,6 @@ use tim_core::border::account::Stamps;
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement;
 
-use super::devices::place;
 use super::record::sent_of;
 use crate::error::StoreError;
 use crate::keys::RowKey;
@@ -55,7 +54,9 @@ impl Transaction {
             let summary = classes.entry(owner).or_default();
             summary.extend(key);
             if let Some(sealed) = row.try_get_by_index::<Option<Vec<u8>>>(2).map_err(error)? {
-                summary.extend_from_slice(&self.database.open_sealed(place(&[&owner, &key]), sealed)?);
+                // Without the credentials, which change only together with a device or a stamp.
+                let devices = self.database.open_devices([&owner, &key], sealed)?;
+                summary.extend(postcard::to_stdvec(&devices).unwrap_or_default());
             }
         }
         let text = "SELECT account, sealed FROM tim_account_keys WHERE slot >= ? AND slot < ?";

@@ -263,6 +263,10 @@ impl Transaction {
         after: &Account,
         kind: CredentialChange,
     ) -> Result<(), StoreError> {
+        // Without replication there are no stamps, and so no version that a credential could be checked against.
+        if after.revoked_ms != before.account.revoked_ms {
+            self.revoke_credentials(&after.id).await?;
+        }
         // An address's two hosts merge its profile like data centres. Equal stamps are ordered by value, so any number will do.
         let between_hosts = self.hosted_address(&after.id).await?.map(|_| Writer {
             data_center: DataCenterNumber(0),

@@ -91,6 +91,29 @@ async fn download_path(client: &mut Raw, mut request: TimRequest, mid: i64) -> S
     client.call(request).await.attachment.unwrap().path
 }
 
+/// Requests a copy of a message's file for the sender's own conversation.
+async fn copy(client: &mut Raw, (peer, mid): (&str, i64), own_id: &str) -> Result<TimAttachment, i32> {
+    let request = TimRequest {
+        mid: Some(mid),
+        to_peer: Some(own_id.to_owned()),
+        ..with_peer(op::COPY_ATTACHMENT, peer)
+    };
+    let response = client.try_call(request).await;
+    response
+        .attachment
+        .ok_or_else(|| response.error.unwrap().code.unwrap())
+}
+
+/// Sends an upload to the sender's own conversation, and returns the message's `mid` and the path of its file.
+async fn keep(client: &mut Raw, own_id: &str, upload: &str) -> (i64, String) {
+    let message = carrying(TimMessage::direct(own_id, operation::NORMAL), upload);
+    let mid = send(client, &message).await.mid.unwrap();
+    (
+        mid,
+        download_path(client, with_peer(op::DOWNLOAD, own_id), mid).await,
+    )
+}
+
 async fn used_bytes(client: &mut Raw) -> i64 {
     client
         .call(request(op::INFO))
@@ -348,6 +371,68 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
 }
 
 #[tokio::test(start_paused = true)]
+async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
+    let cluster = TestCluster::prepare(1, &["d0", "d1"])
+        .with_attachments("file_bytes_max = 300000\nquota_bytes = 700000");
+    let it = Administered::start_on(cluster, "").await;
+    let (cluster, content) = (&it.cluster, content(300_000));
+    let (port, (alice_id, bob_id)) = (
+        cluster.nodes[0].client_port,
+        cluster.friends("alice", "bob").await,
+    );
+    let (mut alice, mut bob) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
+    bob.offline().await;
+    let mid = share(&mut alice, port, &bob_id, &content).await;
+    assert_eq!(bob.message().await.mid, Some(mid));
+
+    let first = copy(&mut bob, (&alice_id, mid), &bob_id).await.unwrap();
+    assert_eq!(
+        (&*first.name, &*first.media_type, first.size),
+        ("photo.png", "image/png", 300_000)
+    );
+    let (path, body) = (
+        format!("/accounts/{bob_id}/attachment-copies"),
+        json!({"peer": alice_id, "number": mid, "toPeer": bob_id}),
+    );
+    let (status, second) = it.call(0, &it.admin, ("POST", &path), body).await;
+    assert_eq!(status, 201, "{second}");
+    assert_eq!(copy(&mut bob, (&alice_id, mid), &bob_id).await.err(), Some(4111));
+    assert_eq!(
+        (used_bytes(&mut alice).await, used_bytes(&mut bob).await),
+        (300_000, 600_000)
+    );
+    let (first_mid, _) = keep(&mut bob, &bob_id, &first.id).await;
+    let (_, second_path) = keep(&mut bob, &bob_id, second["id"].as_str().unwrap()).await;
+
+    revoke(&mut bob, &bob_id, first_mid).await;
+    eventually("the copy is deleted", async || {
+        cluster.attachment_files().len() == 2
+    })
+    .await;
+    let original = download_path(&mut alice, with_peer(op::DOWNLOAD, &bob_id), mid).await;
+    assert!(get(port, &original).await == (200, content.clone()));
+    revoke(&mut alice, &bob_id, mid).await;
+    eventually("the original is deleted", async || {
+        cluster.attachment_files().len() == 1
+    })
+    .await;
+    assert!(get(port, &second_path).await == (200, content));
+    assert_eq!(copy(&mut bob, (&alice_id, mid), &bob_id).await.err(), Some(4109));
+
+    // A source that cannot be read is an outage, and leaves no reservation.
+    let own = share(&mut bob, port, &bob_id, b"short").await;
+    for file in cluster.attachment_files() {
+        let length = std::fs::read(&file).unwrap().len();
+        std::fs::write(file, vec![0; length]).unwrap();
+    }
+    assert_eq!(copy(&mut bob, (&bob_id, own), &bob_id).await.err(), Some(5104));
+    assert_eq!(
+        (used_bytes(&mut bob).await, cluster.attachment_files().len()),
+        (300_005, 2)
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_data_center_streams_a_file_from_its_origin() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -379,12 +464,16 @@ async fn another_data_center_streams_a_file_from_its_origin() {
     let tail = http::exchange(west, "GET", &path, &[("Range", "bytes=-600001")]).await;
     assert!(tail.unwrap().body == content[599_999..]);
     assert!(sites[WEST].attachment_files().is_empty());
+    let copied = copy(&mut bob, (&alice_id, mid), &bob_id).await.unwrap();
+    let (_, copy_path) = keep(&mut bob, &bob_id, &copied.id).await;
 
     sites.cut(EAST, WEST);
     eventually("the origin is unreachable", async || {
         get(west, &path).await.0 == 503
     })
     .await;
+    assert!(get(west, &copy_path).await == (200, content));
+    assert_eq!(copy(&mut bob, (&alice_id, mid), &bob_id).await.err(), Some(5104));
     bob.close().await;
     alice.close().await;
     sites.heal(EAST, WEST);
@@ -443,6 +532,39 @@ async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
     until_metric("tim_attachment_store_up_ratio 1").await;
 }
 
+async fn s3_copies_in_bounded_memory(
+    cluster: &TestCluster,
+    alice: &mut Raw,
+    (id, mid): (&str, i64),
+    end: &[u8],
+) {
+    let before = anonymous_kib(cluster.pid(0));
+    let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(20)));
+    let copied = {
+        let mut copying = std::pin::pin!(copy(alice, (id, mid), id));
+        loop {
+            tokio::select! {
+                copied = &mut copying => break copied.unwrap(),
+                _ = samples.tick() => peak = peak.max(anonymous_kib(cluster.pid(0))),
+            }
+        }
+    };
+    assert!(
+        (peak - before) * 1_024 < 32_000_000,
+        "{before} KiB grew to {peak} KiB"
+    );
+    let (mid, path) = keep(alice, id, &copied.id).await;
+    let tail = http::exchange(
+        cluster.nodes[0].client_port,
+        "GET",
+        &path,
+        &[("Range", "bytes=-1000000")],
+    )
+    .await;
+    assert!(tail.unwrap().body == end);
+    revoke(alice, id, mid).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let s3 = Seaweed::start().unwrap();
@@ -494,6 +616,13 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let tail = http::exchange(port, "GET", &path, &[("Range", "bytes=-6000000")]).await;
     assert!(tail.unwrap().body == megabyte.repeat(6));
     assert_eq!(s3.contents().unwrap(), (1, 0));
+    Box::pin(s3_copies_in_bounded_memory(
+        &cluster,
+        &mut alice,
+        (&id, mid),
+        &megabyte,
+    ))
+    .await;
     revoke(&mut alice, &id, mid).await;
     eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
 

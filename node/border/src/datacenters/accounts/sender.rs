@@ -108,7 +108,10 @@ impl Sender<'_> {
             match record {
                 Ok(Some(record)) => pending.push((
                     owed,
-                    (Bytes::from(record.encode()), Bytes::from(record.encode_name())),
+                    (
+                        Bytes::from(record.encode()),
+                        Bytes::from(record.encode_additions()),
+                    ),
                 )),
                 Ok(None) => done.push(owed),
                 // The row has moved to another database, and so has its owed row.
@@ -117,7 +120,11 @@ impl Sender<'_> {
             }
         }
         while !pending.is_empty() {
-            let count = request_length(pending.iter().map(|(_, (record, _))| record.len()));
+            let count = request_length(
+                pending
+                    .iter()
+                    .map(|(_, (record, additions))| record.len() + additions.len()),
+            );
             let (sent, records): (Vec<_>, Vec<_>) = pending.drain(..count).unzip();
             for (owed, error) in sent.into_iter().zip(self.request(records).await?) {
                 match error.is_empty() {
@@ -133,10 +140,10 @@ impl Sender<'_> {
     }
 
     async fn request(&self, records: Vec<(Bytes, Bytes)>) -> Result<Vec<String>, Report> {
-        let (records, names) = records.into_iter().unzip();
+        let (records, additions) = records.into_iter().unzip();
         let mut client = AccountsClient::new(self.channel.clone());
         let response = client
-            .merge_accounts(MergeAccountsRequest { records, names })
+            .merge_accounts(MergeAccountsRequest { records, additions })
             .await;
         let response = response.map_err(|status| crate::report(&self.peer.name, &status))?;
         Ok(response.into_inner().errors)

@@ -99,7 +99,7 @@ proptest! {
         for record in &sent {
             prop_assert_eq!(&all.merge(record), &all);
         }
-        prop_assert_eq!(AccountRecord::decode_with_name(&all.encode(), &all.encode_name()), Ok(all));
+        prop_assert_eq!(AccountRecord::decode_with_additions(&all.encode(), &all.encode_additions()), Ok(all));
     }
 
     #[test]

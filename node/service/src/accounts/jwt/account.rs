@@ -18,15 +18,7 @@ const HASHED_BYTES: usize = 16;
 impl Identity {
     /// The token's account. Returns `None` if the login also names a user, and that is a different one.
     pub(crate) fn account(&self, ids: &IdScheme, auth: &TimAuth) -> Option<LoginName> {
-        // A name that looks like a hashed ID is hashed too, so that it cannot select another user's account.
-        let login = if ids.derives_ids() || (ids.is_valid(&self.name) && !looks_hashed(&self.name)) {
-            LoginName::new(ids, &self.name, self.domain.as_deref())?
-        } else {
-            let digest = Sha256::digest(&self.name);
-            let digits = digest.iter().take(HASHED_BYTES).map(|byte| format!("{byte:02x}"));
-            let id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
-            AccountId::new(id).ok()?.into()
-        };
+        let login = login_name(ids, &self.name, self.domain.as_deref())?;
         let named = auth.name.as_deref().filter(|name| !name.is_empty());
         if named.is_some_and(|name| name != self.name && name != login.id.as_str()) {
             refused("the name in the login differs from the claim set in accounts.jwt.account_claim");
@@ -34,6 +26,18 @@ impl Identity {
         }
         Some(login)
     }
+}
+
+/// Returns the account of an issuer's user. A name that cannot be an ID is hashed.
+pub(in crate::accounts) fn login_name(ids: &IdScheme, name: &str, domain: Option<&str>) -> Option<LoginName> {
+    // A name that looks like a hashed ID is hashed too, so that it cannot select another user's account.
+    if ids.derives_ids() || (ids.is_valid(name) && !looks_hashed(name)) {
+        return LoginName::new(ids, name, domain);
+    }
+    let digest = Sha256::digest(name);
+    let digits = digest.iter().take(HASHED_BYTES).map(|byte| format!("{byte:02x}"));
+    let id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
+    Some(AccountId::new(id).ok()?.into())
 }
 
 fn looks_hashed(id: &str) -> bool {

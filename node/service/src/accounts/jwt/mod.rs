@@ -5,6 +5,7 @@ mod keys;
 mod verify;
 
 use crate::outgoing::Outgoing;
+pub(super) use account::login_name;
 use keys::{KeySet, Known, Need, Store};
 use parking_lot::Mutex;
 use std::path::Path;

@@ -100,8 +100,7 @@ impl Directory {
         if name.is_empty() || name.len() > most || password.is_empty() || password.len() > most {
             return Ok(Found::Nobody);
         }
-        let hash_is_given = self.config.login.matches('?').count() == 1;
-        let rows = if hash_is_given {
+        let rows = if self.finds_by_name() {
             self.ask((LOGIN, &self.config.login), &[name], 2).await?
         } else {
             self.ask((LOGIN, &self.config.login), &[name, password], 1)
@@ -118,6 +117,24 @@ impl Directory {
             Some(hash) => Found::Stored(account, self.hash(hash)),
             None => Found::Account(account),
         })
+    }
+
+    /// Returns whether the login statement takes only the name, and leaves the password to the node.
+    pub(in crate::accounts) fn finds_by_name(&self) -> bool {
+        self.config.login.matches('?').count() == 1
+    }
+
+    /// Returns the account that the login statement selects for a name. Needs [`Self::finds_by_name`].
+    pub(in crate::accounts) async fn find_by_name(
+        &self,
+        accounts: &Accounts,
+        name: &str,
+    ) -> Result<Option<AccountId>, Error> {
+        let rows = self.ask((LOGIN, &self.config.login), &[name], 2).await?;
+        match rows.unwrap_or_default().first().and_then(|row| row.first()) {
+            Some(id) => self.account(accounts, id).await,
+            None => Ok(None),
+        }
     }
 
     /// The account for the ID that the login statement returned.

@@ -34,6 +34,9 @@ impl Service {
             // A new host's first copy changes no keys, so the conversations keep their key epochs.
             (None, Some(keys)) => {
                 Box::pin(databases.merge_account(&merged, OTHER_HOST)).await?;
+                if merged.live().map(|live| &live.profile) != ours.live().map(|live| &live.profile) {
+                    self.accounts.profile_changed(&merged.id);
+                }
                 databases
                     .finish_rekey(&merged.id, keys.version.generation())
                     .await

@@ -1,0 +1,102 @@
+//! Finds an account by its exact login name, for users.
+
+use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Users, jwt};
+use crate::error::{Error, Limit};
+use crate::principal::Principal;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::protocol::REFUSED_BY_A_RULE;
+use tim_core::id::AccountId;
+use tim_core::rate::{Meter, Rate};
+use tim_node_runtime::clock;
+use tim_node_runtime::expiring::ExpiringCache;
+use tim_wire::ErrorCode;
+
+/// The most accounts whose rate is tracked.
+const METERS_MAX: u64 = 100_000;
+/// A meter restarts after this time, which allows one more burst.
+const METER_LIFETIME: Duration = Duration::from_mins(10);
+
+/// The rate of each account's lookups.
+#[derive(Debug)]
+pub(super) struct FindRates(ExpiringCache<AccountId, Arc<Mutex<Meter>>>);
+
+impl Default for FindRates {
+    fn default() -> Self {
+        Self(ExpiringCache::new(METERS_MAX, METER_LIFETIME))
+    }
+}
+
+fn unsupported(detail: &str) -> Error {
+    Error::refused(ErrorCode::Interface, &REFUSED_BY_A_RULE, detail)
+}
+
+impl Accounts {
+    /// Returns the account that a name logs in to. Without a `domain`, the caller's applies. It binds no name.
+    pub(crate) async fn find_by_name(
+        &self,
+        caller: &Principal,
+        name: &str,
+        domain: Option<&str>,
+    ) -> Result<Option<AccountId>, Error> {
+        self.refuse_address(&caller.account, "finding an account by its login name")?;
+        if !self.runtime.config.accounts.find_by_name {
+            return Err(unsupported(
+                "finding accounts by name is disabled (accounts.find_by_name): ask for the account's ID",
+            ));
+        }
+        let domain = domain.or(caller.address.domain.as_deref());
+        if name.is_empty() || name.len().max(domain.map_or(0, str::len)) > CREDENTIAL_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "request.name: must not be empty, and a name or domain has at most {CREDENTIAL_BYTES_MAX} bytes"
+            )));
+        }
+        self.count_lookup(&caller.account)?;
+        let ids = &self.runtime.ids;
+        let name = match &self.users {
+            Users::Database(directory, ..) if directory.finds_by_name() => {
+                Box::pin(directory.find_by_name(self, name))
+                    .await?
+                    .map(LoginName::from)
+            }
+            Users::Database(..) => {
+                return Err(unsupported(
+                    "the external user database needs a password to find a name (accounts.database.login): \
+                     ask for the account's ID",
+                ));
+            }
+            _ if self.tokens.is_some() => jwt::login_name(ids, name, domain),
+            _ => LoginName::new(ids, name, domain),
+        };
+        let is_account = |name: &LoginName| ids.is_valid(name.id.as_str()) && !self.is_address(&name.id);
+        let Some(name) = name.filter(is_account) else {
+            return Ok(None);
+        };
+        let exists = match self.users.are_elsewhere() {
+            true => self.exists(&name.id).await?,
+            false => self
+                .find(&name.id)
+                .await?
+                .is_some_and(|account| name.matches(&account)),
+        };
+        Ok(exists.then_some(name.id))
+    }
+
+    fn count_lookup(&self, caller: &AccountId) -> Result<(), Error> {
+        let limit = Limit {
+            key: "limits.account_lookups_per_minute",
+            value: self.runtime.config.limits.account_lookups_per_minute,
+        };
+        let Some(rate) = Rate::per_minute(limit.value) else {
+            return Ok(());
+        };
+        let meter = self.find_rates.0.get_with(caller.clone(), Arc::default);
+        let taken = meter.lock().take(&rate, clock::now());
+        taken.map_err(|too_fast| {
+            self.runtime.metrics.limit_reached(limit.key);
+            let wait_ms = too_fast.wait_ms;
+            Error::RateLimited { limit, wait_ms }
+        })
+    }
+}
