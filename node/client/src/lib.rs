@@ -12,9 +12,9 @@
 //! The application takes [`Event`]s and calls methods of [`Client`]; [`SendError::advice`] says what to do
 //! about a failure.
 //!
-//! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments and
-//! moderation, push registration and account deletion. [`encryption`] adds end-to-end encryption, and [`network`]
-//! conversations across clusters.
+//! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments,
+//! streamed messages, search, invitations, moderation, device credentials, push registration and account deletion.
+//! [`encryption`] adds end-to-end encryption, and [`network`] conversations across clusters.
 
 mod account;
 mod address;

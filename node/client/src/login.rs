@@ -13,10 +13,17 @@ use crate::network::AddressLogin;
 use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 
 /// What a login needs beside the options.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Login {
     keys: LoginKeys,
     hosts: Option<Arc<Hosts>>,
+}
+
+/// The keys and hosts hold secrets.
+impl std::fmt::Debug for Login {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Login").finish_non_exhaustive()
+    }
 }
 
 /// An address's hosts. Their server addresses alternate, so that the first reconnect already tries the other host.
@@ -30,12 +37,6 @@ struct Host {
     owner: Credentials,
     /// The latest token, which may resume its session.
     token: Mutex<Option<String>>,
-}
-
-impl std::fmt::Debug for Hosts {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Hosts").finish_non_exhaustive()
-    }
 }
 
 impl Login {

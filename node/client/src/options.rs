@@ -99,6 +99,12 @@ impl Credentials {
         }
     }
 
+    /// For a login with a [device credential](crate::messenger::MessengerOptions::credential).
+    #[must_use]
+    pub fn none() -> Self {
+        Self::password("", "", "")
+    }
+
     /// What is sent.
     pub(crate) fn auth(&self) -> TimAuth {
         match self.clone() {

@@ -80,7 +80,7 @@ impl Client {
         .await
     }
 
-    /// Takes an account into a room.
+    /// Takes an account into a room. A server that requires consent only [invites](Self::accept_invitation) a non-friend.
     ///
     /// # Errors
     /// When there is no connection.

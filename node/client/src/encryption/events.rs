@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::host::BACKOFF_MAX;
 use super::{Encryption, Shared};
+use crate::messenger::Update;
 use crate::{Confirm, Confirmation, Event, Events};
 
 /// The backlog's capacity, as a multiple of `Limits::events_max`.
@@ -72,10 +73,12 @@ impl Decrypter {
     }
 
     /// Retries until it succeeds, or returns false once the client is closed. The delivery then stays unconfirmed.
+    /// It also returns false for a forged event.
     async fn decrypt(&mut self, encryption: &Encryption, event: &mut Event) -> bool {
         let (messages, live) = match event {
             Event::Message { message, .. } | Event::Echo(message) => (std::slice::from_mut(message), true),
             Event::OfflineBatch { messages, .. } => (messages.as_mut_slice(), false),
+            Event::Frame(_) => return !self.buffering(is_forged(encryption, event)).await,
             _ => return true,
         };
         loop {
@@ -106,6 +109,14 @@ impl Decrypter {
                 },
             }
         }
+    }
+}
+
+/// Pieces are never encrypted, so only the server can be the author of one in an encrypted conversation.
+async fn is_forged(encryption: &Encryption, event: &Event) -> bool {
+    match encryption.client().updates(event).pop() {
+        Some(Update::Piece { key, .. }) => encryption.device().await.known_encrypted(&(&key.chat).into()),
+        _ => false,
     }
 }
 

@@ -7,9 +7,9 @@ use tim_wire::TimMessage;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::{Encryption, Error, message};
-use crate::messenger::{Chat, TransferError};
+use crate::messenger::{Chat, TransferError, shorten_name};
 
-const BUFFER_BYTES: usize = 64 << 10;
+pub(super) const BUFFER_BYTES: usize = 64 << 10;
 /// What the server learns in place of a file's name and type.
 const UPLOAD_NAME: &str = "encrypted";
 const UPLOAD_TYPE: &str = "application/octet-stream";
@@ -45,7 +45,7 @@ impl Encryption {
                 let text = format!("the content is shorter than the declared {size} bytes");
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
             }
-            let (rest, attachment) = encryptor.finish(name, media_type);
+            let (rest, attachment) = encryptor.finish(&shorten_name(name), media_type);
             pipe.write_all(&rest).await?;
             Ok(attachment)
         };

@@ -14,6 +14,9 @@ const PROTECTION: &str = "tim.protection";
 const UNREADABLE: &str = "tim.unreadable";
 const FILE_KEY: &str = "tim.attachment_key";
 
+/// The reserved keys of `extend` that a sender sets inside the ciphertext.
+const SENDERS_KEYS: [&str; 2] = [keys::MENTIONS, keys::FORWARDED];
+
 const VERIFIED: &str = "verified";
 const UNVERIFIED: &str = "unverified";
 const RETIRED: &str = "retired";
@@ -58,7 +61,7 @@ impl<'a> Protection<'a> {
     }
 }
 
-fn value<'a>(message: &'a TimMessage, key: &str) -> Option<&'a str> {
+pub(super) fn value<'a>(message: &'a TimMessage, key: &str) -> Option<&'a str> {
     message.extend.as_ref()?.get(key).map(String::as_str)
 }
 
@@ -83,9 +86,12 @@ pub(super) fn incoming(message: &mut TimMessage, me: &str) -> Option<Incoming> {
         extend.retain(|key, _| ![PROTECTION, UNREADABLE, FILE_KEY].contains(&key.as_str()));
     }
     let is_withheld = value(message, keys::CONTENT_WITHHELD).is_some() && message.from_node() != Some(me);
+    let is_empty = message.data_binary.is_none() && message.data_string.as_deref().is_none_or(str::is_empty);
     let kind = match message.od_type {
         operation::REVOKE | operation::BURN | operation::BUSINESS | operation::STREAM => return None,
         keys::EDIT if is_withheld => return None,
+        // A moderator's removal of a reaction is not encrypted. It has no content to forge.
+        keys::REACTION if is_empty => return None,
         operation::NORMAL => Kind::Message,
         keys::EDIT => Kind::Edit,
         keys::REACTION => Kind::Reaction,
@@ -124,7 +130,7 @@ pub(super) fn apply(message: &mut TimMessage, result: Result<Decrypted, String>)
     };
     clear(message);
     let mut extend = content.extend;
-    extend.retain(|key, _| !key.starts_with("tim."));
+    extend.retain(|key, _| !key.starts_with("tim.") || SENDERS_KEYS.contains(&key.as_str()));
     let mut set = |key: &str, value: String| extend.insert(key.to_owned(), value);
     set(PROTECTION, protection.to_owned());
     if let Some(mid) = content.reply_to {
@@ -163,9 +169,11 @@ pub(super) fn attachment(message: &TimMessage) -> Option<Attachment> {
     serde_json::from_str(value(message, FILE_KEY)?).ok()
 }
 
-/// Returns an edit of a decrypted message. It repeats the reply target and the file, because history keeps only the edit.
+/// Returns an edit of a decrypted message. It repeats all that an edit cannot change, because history keeps only the edit.
 pub(super) fn edit(original: &TimMessage, text: &str) -> Content {
+    let entry = |key: &str| Some((key.to_owned(), value(original, key)?.to_owned()));
     Content {
+        extend: SENDERS_KEYS.into_iter().filter_map(entry).collect(),
         kind: Kind::Edit,
         target: original.mid,
         reply_to: value(original, keys::REPLY_TO).and_then(|mid| mid.parse().ok()),
@@ -180,7 +188,12 @@ mod tests {
     use crate::messenger::Update;
 
     fn forged(od_type: i8) -> TimMessage {
-        let extend = [(PROTECTION, VERIFIED), (keys::REPLY_TO, "3"), ("app", "x")];
+        let extend = [
+            (PROTECTION, VERIFIED),
+            (keys::REPLY_TO, "3"),
+            (keys::MENTIONS, "*"),
+            ("app", "x"),
+        ];
         TimMessage {
             mid: Some(7),
             from_tid: Some(tim_wire::Tid::of("bob")),

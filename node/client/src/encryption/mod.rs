@@ -1,7 +1,7 @@
 //! End-to-end encryption, specified in `docs/clients/encryption.md`.
 //!
 //! [`Encryption`] connects the protocol logic of [`tim_e2ee`] to a [`Client`]. Its events and history hold decrypted
-//! messages, and [`Protection::of`] tells how each was protected. It never sends plain text.
+//! messages, and [`Protection::of`] tells how each was protected. Only [`Encryption::forward_as_plaintext`] sends plain text.
 //!
 //! ```no_run
 //! use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey, Status};
@@ -36,9 +36,11 @@
 
 mod events;
 mod files;
+mod forward;
 mod host;
 mod message;
 mod receive;
+mod search;
 mod send;
 mod store;
 
@@ -51,7 +53,7 @@ use tim_e2ee::Device;
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::driver::Order;
-use crate::messenger::{Chat, MessengerOptions, TransferError};
+use crate::messenger::{Chat, ForwardError, MessengerOptions, TransferError};
 use crate::{Client, Confirm, ConnectError, Events, Options, Rejection, RequestError, SendError};
 
 pub use files::UploadedFile;
@@ -87,6 +89,12 @@ pub enum Error {
     /// The message is not a decrypted message, or lacks the attachment to download. Retrying does not help.
     #[error("the message has no decrypted {0}")]
     NotDecrypted(&'static str),
+    /// The message cannot be forwarded.
+    #[error(transparent)]
+    Forward(#[from] ForwardError),
+    /// Plain text was meant for an encrypted conversation. Nothing was sent.
+    #[error("the conversation is encrypted; use Encryption::forward")]
+    Encrypted,
 }
 
 impl Error {

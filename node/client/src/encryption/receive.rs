@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tim_e2ee::{Decrypted, Incoming, Kind};
 use tim_wire::TimMessage;
-use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, op};
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
 
 use super::{Encryption, Error, host, message};
 use crate::messenger::{Chat, HistoryPage};
@@ -26,12 +26,51 @@ impl Encryption {
     ) -> Result<HistoryPage, Error> {
         let request = TimRequest {
             mid: before,
-            limit: Some(limit.try_into().unwrap_or(i32::MAX)),
-            ..chat.request(op::HISTORY)
+            ..chat.history_request(limit)
         };
+        self.page(chat, &request).await
+    }
+
+    /// Like [`Client::history_after`](crate::Client::history_after), but decrypts.
+    ///
+    /// # Errors
+    /// As [`Self::history_page`].
+    pub async fn history_after(&self, chat: &Chat, mid: i64, limit: u32) -> Result<HistoryPage, Error> {
+        let request = TimRequest {
+            after: Some(mid),
+            ..chat.history_request(limit)
+        };
+        self.page(chat, &request).await
+    }
+
+    /// Like [`Client::pins`](crate::Client::pins), but decrypts.
+    ///
+    /// # Errors
+    /// As [`Self::history_page`].
+    pub async fn pins(&self, chat: &Chat) -> Result<Vec<TimHistoryItem>, Error> {
+        let pinned = self.client().pins(chat).await?;
+        self.decrypt_items(chat, pinned).await
+    }
+
+    /// Retries after transient failures.
+    pub(super) async fn call(&self, request: &TimRequest) -> Result<TimResponse, Error> {
         let retries = host::Retries::new();
-        let page = Box::pin(host::call(self.client(), &self.0.requests, &request, retries)).await?;
-        let mut messages = page.messages.unwrap_or_default();
+        Ok(Box::pin(host::call(self.client(), &self.0.requests, request, retries)).await?)
+    }
+
+    async fn page(&self, chat: &Chat, request: &TimRequest) -> Result<HistoryPage, Error> {
+        let TimResponse { messages, more, .. } = self.call(request).await?;
+        Ok(HistoryPage {
+            messages: self.decrypt_items(chat, messages.unwrap_or_default()).await?,
+            more: more == Some(true),
+        })
+    }
+
+    pub(super) async fn decrypt_items(
+        &self,
+        chat: &Chat,
+        mut messages: Vec<TimHistoryItem>,
+    ) -> Result<Vec<TimHistoryItem>, Error> {
         let mut batch = Vec::new();
         messages.retain_mut(|item| {
             // History holds only ordinary messages. Anything else would bypass the checks.
@@ -54,10 +93,7 @@ impl Encryption {
                 reactions.retain_mut(|reaction| apply_reaction(reaction, outcomes.next()));
             }
         }
-        Ok(HistoryPage {
-            messages,
-            more: page.more == Some(true),
-        })
+        Ok(messages)
     }
 
     /// Returns the decrypted message `mid`, unless it is erased or hidden from this account.
@@ -125,7 +161,7 @@ fn incoming_reaction(reaction: &TimReaction, mid: i64) -> Incoming {
     }
 }
 
-/// Returns whether the reaction is readable.
+/// Returns whether the reaction is readable. A moderator's removal is not encrypted.
 fn apply_reaction(reaction: &mut TimReaction, outcome: Option<Outcome>) -> bool {
     match outcome {
         Some(Ok(Decrypted::Plain)) => true,
@@ -133,6 +169,6 @@ fn apply_reaction(reaction: &mut TimReaction, outcome: Option<Outcome>) -> bool 
             (reaction.text, reaction.data) = (content.text, None);
             true
         }
-        _ => false,
+        _ => reaction.text.is_empty() && reaction.data.is_none(),
     }
 }

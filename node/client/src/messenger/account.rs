@@ -1,11 +1,41 @@
-//! Push registration and account deletion.
+//! Account lookup, device credentials, push registration and account deletion.
 
+use tim_wire::ErrorCode;
 use tim_wire::extension::{TimPush, TimRequest, op};
 
-use super::request;
+use super::{ExpiringToken, request};
 use crate::{Client, RequestError};
 
 impl Client {
+    /// Returns the ID of the account with exactly this login name. `domain` defaults to this account's.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn find_account(
+        &self,
+        name: &str,
+        domain: Option<&str>,
+    ) -> Result<Option<String>, RequestError> {
+        let request = TimRequest {
+            name: Some(name.to_owned()),
+            domain: domain.map(str::to_owned),
+            ..request(op::FIND_ACCOUNT)
+        };
+        match self.call(request).await {
+            Err(RequestError::Rejected(why)) if why.code() == Some(ErrorCode::NotExist) => Ok(None),
+            response => Ok(response?.account),
+        }
+    }
+
+    /// Returns a secret for [`MessengerOptions::credential`](super::MessengerOptions::credential), which replaces the
+    /// device's previous one. It is valid until it expires, the device is removed or the password changes.
+    ///
+    /// # Errors
+    /// As [`Self::call`]: the session must have a device ID, and have logged in with the password.
+    pub async fn create_device_credential(&self) -> Result<ExpiringToken, RequestError> {
+        ExpiringToken::of(self.call(request(op::DEVICE_CREDENTIAL)).await?)
+    }
+
     /// Returns the push providers that the server is configured for.
     ///
     /// # Errors

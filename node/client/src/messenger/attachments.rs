@@ -24,6 +24,8 @@ use super::Chat;
 use crate::{Address, Client, ConnectError, RequestError, Server, http};
 
 const CHUNK_BYTES: u64 = 64 << 10;
+const NAME_BYTES_MAX: usize = 255;
+const EXTENSION_CHARACTERS_MAX: usize = 16;
 const ERROR_BYTES_MAX: usize = 8 << 10;
 
 /// A failed upload or download.
@@ -62,7 +64,7 @@ fn stalled(limit: Duration) -> TransferError {
 
 impl Client {
     /// Uploads the first `size` bytes of `content`, for one message in this conversation. Pass the result to
-    /// [`Self::send_attachment`].
+    /// [`Self::send_attachment`]. A name of more than 255 bytes is shortened before its extension.
     ///
     /// # Errors
     /// See [`TransferError`]. A failed upload uses no quota.
@@ -75,7 +77,7 @@ impl Client {
         content: impl AsyncRead + Unpin,
     ) -> Result<TimAttachment, TransferError> {
         let request = TimRequest {
-            name: Some(name.to_owned()),
+            name: Some(shorten_name(name)),
             media_type: Some(media_type.to_owned()),
             size: Some(size.try_into().unwrap_or(i64::MAX)),
             ..chat.request(op::UPLOAD)
@@ -138,6 +140,14 @@ impl Client {
             },
         ))
     }
+}
+
+/// Cuts a file name to the server's limit, between two characters.
+pub(crate) fn shorten_name(name: &str) -> String {
+    let is_extension = |dot: &usize| name[dot + 1..].chars().count() <= EXTENSION_CHARACTERS_MAX;
+    let (stem, extension) = name.split_at(name.rfind('.').filter(is_extension).unwrap_or(name.len()));
+    let kept = stem.floor_char_boundary(NAME_BYTES_MAX - extension.len());
+    [&stem[..kept], extension].concat()
 }
 
 fn download_request(chat: &Chat, mid: i64) -> TimRequest {
@@ -287,4 +297,24 @@ async fn error_text(body: Incoming) -> Option<String> {
         error["code"].as_str()?,
         error["message"].as_str()?
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shorten_name;
+
+    #[test]
+    fn a_long_name_is_cut_between_characters_and_keeps_its_extension() {
+        for name in ["", ".profile", "a.tar.gz", &"a".repeat(255)] {
+            assert_eq!(shorten_name(name), name);
+        }
+        assert_eq!(
+            shorten_name(&("文".repeat(90) + ".pdf")),
+            "文".repeat(83) + ".pdf"
+        );
+        assert_eq!(
+            shorten_name(&format!("a.{}", "😀".repeat(90))),
+            format!("a.{}", "😀".repeat(63))
+        );
+    }
 }

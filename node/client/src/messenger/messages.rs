@@ -1,4 +1,4 @@
-//! Replies, attachments, edits and reactions. They are messages, so they are resent after a reconnect.
+//! Replies, mentions, attachments, edits and reactions. They are messages, so they are resent after a reconnect.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use tim_wire::TimMessage;
 use tim_wire::extension::{TimAttachment, message};
 use tim_wire::structs::operation;
 
-use super::Chat;
+use super::{Chat, Mentions};
 use crate::{Client, SendError, Sent};
 
 impl Client {
@@ -17,6 +17,15 @@ impl Client {
     pub async fn reply(&self, chat: &Chat, mid: i64, text: &str) -> Result<Sent, SendError> {
         self.send_with_key(chat, text, message::REPLY_TO, mid.to_string())
             .await
+    }
+
+    /// Sends a text that mentions accounts. It counts in their `mentions`, and wakes their devices despite a mute.
+    ///
+    /// # Errors
+    /// As [`Self::send_message`].
+    pub async fn mention(&self, chat: &Chat, mentions: &Mentions, text: &str) -> Result<Sent, SendError> {
+        let (key, value) = mentions.entry();
+        self.send_with_key(chat, text, &key, value).await
     }
 
     /// Sends the result of [`Self::upload`] with a text, which may be empty.

@@ -34,25 +34,40 @@
 
 mod account;
 mod attachments;
+mod forward;
+mod growing;
+mod history;
 mod list;
+mod mentions;
 mod messages;
 mod requests;
+mod rooms;
+mod search;
 mod update;
+mod writer;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use tim_wire::TimMessage;
-use tim_wire::extension::{TimConversation, TimRequest, login};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse, login};
 use tim_wire::structs::message_kind;
+use tim_wire::{ErrorCode, TimMessage};
 
 use crate::login::Login;
 use crate::network::AddressLogin;
-use crate::{Client, ConnectError, Events, Options};
+use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, RequestError};
 
 pub use attachments::TransferError;
+pub(crate) use attachments::shorten_name;
+pub use forward::ForwardError;
+pub(crate) use forward::{forwarded, forwarded_keys};
+pub use growing::{GrowingMessage, GrowingMessages};
+pub use history::HistoryPage;
 pub use list::ConversationList;
-pub use requests::HistoryPage;
-pub use update::Update;
+pub use mentions::Mentions;
+pub use search::Search;
+pub use update::{MessageKey, Update};
+pub use writer::MessageWriter;
 
 /// A conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -95,7 +110,7 @@ impl Chat {
         }
     }
 
-    fn named(peer: Option<String>, room: Option<String>) -> Option<Self> {
+    pub(crate) fn named(peer: Option<String>, room: Option<String>) -> Option<Self> {
         room.map(Self::Room).or(peer.map(Self::Peer))
     }
 
@@ -119,12 +134,60 @@ fn request(op: &str) -> TimRequest {
     }
 }
 
+fn required<T>(field: Option<T>, name: &str) -> Result<T, RequestError> {
+    field.ok_or_else(|| {
+        RequestError::Rejected(Rejection {
+            number: ErrorCode::Undefined.number(),
+            info: format!("the server's response has no {name}; upgrade the server"),
+        })
+    })
+}
+
+/// A device credential, or the token of a link to a room.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpiringToken {
+    /// The secret.
+    pub token: String,
+    /// In Unix nanoseconds.
+    pub expires_at: i64,
+}
+
+impl ExpiringToken {
+    fn of(response: TimResponse) -> Result<Self, RequestError> {
+        Ok(Self {
+            token: required(response.token, "token")?,
+            expires_at: required(response.expires_at, "expiresAt")?,
+        })
+    }
+}
+
+impl fmt::Debug for ExpiringToken {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = formatter.debug_struct("ExpiringToken");
+        fields
+            .field("expires_at", &self.expires_at)
+            .finish_non_exhaustive()
+    }
+}
+
 /// Further options of [`Client::connect_messenger`].
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct MessengerOptions {
     device: Option<String>,
+    credential: Option<String>,
     failover: bool,
     address: Option<Box<AddressLogin>>,
+}
+
+impl fmt::Debug for MessengerOptions {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (formatter.debug_struct("MessengerOptions"))
+            .field("device", &self.device)
+            .field("failover", &self.failover)
+            .field("address", &self.address)
+            .finish_non_exhaustive()
+    }
 }
 
 impl MessengerOptions {
@@ -133,6 +196,16 @@ impl MessengerOptions {
     pub fn device(self, id: impl Into<String>) -> Self {
         Self {
             device: Some(id.into()),
+            ..self
+        }
+    }
+
+    /// Logs in and reconnects with the result of [`Client::create_device_credential`], in place of the options'
+    /// credentials, which can be [`Credentials::none`]. It needs the same [device](Self::device). An address has none.
+    #[must_use]
+    pub fn credential(self, token: impl Into<String>) -> Self {
+        Self {
+            credential: Some(token.into()),
             ..self
         }
     }
@@ -167,6 +240,10 @@ impl Client {
     ) -> Result<(Self, Events), ConnectError> {
         let mut keys = BTreeMap::from([(login::EXTENSIONS.to_owned(), "1".to_owned())]);
         keys.extend(messenger.device.map(|id| (login::DEVICE.to_owned(), id)));
+        if let Some(credential) = messenger.credential {
+            keys.insert(login::CREDENTIAL.to_owned(), credential);
+            options.credentials = Credentials::none();
+        }
         if let Some(address) = messenger.address {
             let login = Login::for_address(Some(keys), *address, &mut options);
             Box::pin(Self::start(options, login)).await

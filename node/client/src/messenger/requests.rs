@@ -1,11 +1,7 @@
-//! The requests of command 98, one method each.
-
-use std::time::Duration;
+//! Command 98, and its requests about the conversation list and devices.
 
 use bytes::Bytes;
-use tim_wire::extension::{
-    self, TimDevice, TimHistoryItem, TimLimits, TimReceipt, TimRequest, TimResponse, op,
-};
+use tim_wire::extension::{self, TimDevice, TimLimits, TimReceipt, TimRequest, TimResponse, op};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
 
@@ -19,16 +15,6 @@ const JSON_FLAG: u8 = 0x80;
 const PAGE_SIZE: i32 = 100;
 /// Ends a sync of a list that changes faster than it is read. The next sync continues it.
 const SYNC_PAGES_MAX: usize = 1000;
-
-/// Messages with their edits and reactions.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub struct HistoryPage {
-    /// Newest first.
-    pub messages: Vec<TimHistoryItem>,
-    /// Whether older messages follow.
-    pub more: bool,
-}
 
 /// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken effect
 /// despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
@@ -77,40 +63,6 @@ impl Client {
             }
         }
         Ok(())
-    }
-
-    /// Returns up to `limit` messages that are older than the `mid` in `before`, or the newest.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn history_page(
-        &self,
-        chat: &Chat,
-        before: Option<i64>,
-        limit: u32,
-    ) -> Result<HistoryPage, RequestError> {
-        let request = TimRequest {
-            mid: before,
-            limit: Some(limit.try_into().unwrap_or(i32::MAX)),
-            ..chat.request(op::HISTORY)
-        };
-        let page = self.call(request).await?;
-        Ok(HistoryPage {
-            messages: page.messages.unwrap_or_default(),
-            more: page.more == Some(true),
-        })
-    }
-
-    /// Returns the message `mid`, unless it is erased or hidden from this account.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn fetch_message(&self, chat: &Chat, mid: i64) -> Result<Option<TimHistoryItem>, RequestError> {
-        let page = self.history_page(chat, Some(mid.saturating_add(1)), 1).await?;
-        Ok(page
-            .messages
-            .into_iter()
-            .find(|item| item.message.mid == Some(mid)))
     }
 
     /// Advances this account's read position to `mid`, on all of its devices.
@@ -170,63 +122,24 @@ impl Client {
         .await
     }
 
+    /// Removes the conversation from this account's list until it has a message after `mid`, by default the newest.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn hide(&self, chat: &Chat, mid: Option<i64>) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            mid,
+            ..chat.request(op::HIDE)
+        })
+        .await
+    }
+
     /// Notifies the other members that this account is typing. Repeat it every few seconds.
     ///
     /// # Errors
     /// As [`Self::call`].
     pub async fn send_typing(&self, chat: &Chat) -> Result<(), RequestError> {
         self.change(chat.request(op::TYPING)).await
-    }
-
-    /// Stops a member from sending to a room, for a duration rounded up to seconds. Zero ends the mute.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn mute_member(
-        &self,
-        room: &str,
-        account: &str,
-        duration: Duration,
-    ) -> Result<(), RequestError> {
-        self.change(TimRequest {
-            room: Some(room.to_owned()),
-            account: Some(account.to_owned()),
-            seconds: Some(
-                duration
-                    .as_nanos()
-                    .div_ceil(1_000_000_000)
-                    .try_into()
-                    .unwrap_or(i64::MAX),
-            ),
-            ..request(op::MUTE_MEMBER)
-        })
-        .await
-    }
-
-    /// Sets whether a room rejects messages and new members.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn set_room_closed(&self, room: &str, closed: bool) -> Result<(), RequestError> {
-        self.change(TimRequest {
-            room: Some(room.to_owned()),
-            closed: Some(closed),
-            ..request(op::CONFIGURE_ROOM)
-        })
-        .await
-    }
-
-    /// Sets whether a room's members see only the messages sent since they joined.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn set_history_hidden(&self, room: &str, hidden: bool) -> Result<(), RequestError> {
-        self.change(TimRequest {
-            room: Some(room.to_owned()),
-            history_hidden: Some(hidden),
-            ..request(op::CONFIGURE_ROOM)
-        })
-        .await
     }
 
     /// Returns this account's devices that have logged in with an ID.
@@ -257,7 +170,7 @@ impl Client {
         Ok(self.call(request(op::INFO)).await?.limits.unwrap_or_default())
     }
 
-    async fn change(&self, request: TimRequest) -> Result<(), RequestError> {
+    pub(super) async fn change(&self, request: TimRequest) -> Result<(), RequestError> {
         self.call(request).await.map(drop)
     }
 }

@@ -7,6 +7,17 @@ use super::Chat;
 use crate::encryption::Protection;
 use crate::{Client, Event};
 
+/// Names a streamed message. The stored message has the same sender and `id`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct MessageKey {
+    /// The conversation.
+    pub chat: Chat,
+    /// The writer.
+    pub account: String,
+    /// The message's `id`.
+    pub id: i64,
+}
+
 /// A change to a conversation other than a new or erased message.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -55,6 +66,30 @@ pub enum Update {
         /// The conversation, if the server names one.
         chat: Option<Chat>,
     },
+    /// A streamed message has grown. [`GrowingMessages`](super::GrowingMessages) joins the pieces.
+    Piece {
+        /// The message.
+        key: MessageKey,
+        /// The length in bytes of the text before this piece.
+        offset: usize,
+        /// Empty while the writer pauses.
+        text: String,
+    },
+    /// A streamed message has ended without being stored.
+    Discarded {
+        /// The message.
+        key: MessageKey,
+    },
+    /// A conversation's pinned messages have changed.
+    Pins {
+        /// The conversation.
+        chat: Chat,
+    },
+    /// An account has changed its profile.
+    Profile {
+        /// The account.
+        account: String,
+    },
 }
 
 impl Update {
@@ -89,7 +124,24 @@ impl Update {
 
     fn of_event(notification: TimEvent) -> Option<Self> {
         let chat = Chat::named(notification.peer, notification.room);
+        let key = || {
+            Some(MessageKey {
+                chat: chat.clone()?,
+                account: notification.account.clone()?,
+                id: notification.message_id?,
+            })
+        };
         match notification.kind.as_str() {
+            event::PIECE => Some(Self::Piece {
+                key: key()?,
+                offset: notification.offset?.try_into().ok()?,
+                text: notification.text.unwrap_or_default(),
+            }),
+            event::DISCARDED => Some(Self::Discarded { key: key()? }),
+            event::PINS => Some(Self::Pins { chat: chat? }),
+            event::PROFILE => Some(Self::Profile {
+                account: notification.account?,
+            }),
             event::CHANGED => Some(Self::Changed { chat }),
             event::READ => Some(Self::Read {
                 chat: chat?,

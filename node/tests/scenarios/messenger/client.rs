@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod features;
+
 use crate::support::people::{OPEN, People};
 use crate::support::raw::DOMAIN;
 use crate::support::{PATIENCE, TestCluster};
