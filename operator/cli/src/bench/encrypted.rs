@@ -161,6 +161,10 @@ async fn first_room_messages(
     reader: &Encryption,
     members: &[String],
 ) -> Outcome<(Times, u64)> {
+    // A server that requires consent adds only friends at once. Each member has sent its request.
+    for member in members.iter().skip(1) {
+        login.client.add_friend(member, "").await.map_err(failed)?;
+    }
     login
         .client
         .create_room(DEVICE_NAME, true)

@@ -5,7 +5,7 @@ use super::Bench;
 use super::accounts::LoggedIn;
 use super::measured::Live;
 use crate::failure::{Failure, Outcome};
-use futures::stream::{self, StreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt as _};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -108,13 +108,64 @@ async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
             "the server created a room but returned no ID",
         )
     })?;
-    let helpers = if ids.len() > FILLED_BY_ONE {
-        FILLERS_MAX.min(online) - 1
+    let (probe, rest) = ids.split_at(ids.len().min(1));
+    fill_by(bench, &mut founder, &room, probe).await?;
+    if probe.is_empty() || is_member(&mut founder, &room, &probe[0]).await? {
+        fill(bench, founder, first, &room, rest).await?;
+    } else {
+        // The server requires consent, and has only invited the account.
+        founder.client.close().await;
+        let numbers = (first + 1..first + online).chain(beyond..beyond + absent);
+        let joins = stream::iter(numbers).map(|number| Box::pin(join(bench, number, &room)));
+        joins.buffer_unordered(FILLERS_MAX).try_collect::<()>().await?;
+    }
+    Ok(room)
+}
+
+async fn is_member(founder: &mut LoggedIn, room: &str, id: &str) -> Outcome<bool> {
+    // Without a connection, the wait fails.
+    founder.client.request_room_members(room).await.ok();
+    let is_listed = |event: Event| match event {
+        Event::Nodes(nodes) => Some(nodes.nodelist.iter().flatten().any(|member| member == id)),
+        _ => None,
+    };
+    wait_for(founder, "listing a room's members", is_listed).await
+}
+
+/// An account joins the open room by itself.
+async fn join(bench: &Bench<'_>, number: usize, room: &str) -> Outcome<()> {
+    const WHAT: &str = "joining a room";
+    let mut member = bench.log_in(number).await?;
+    member.client.join_room(room, "").await.ok();
+    Live::raise(&bench.live.sent);
+    let has_joined =
+        |notice: &TimMessage| notice.bn_type == Some(business::PASS_ROOM) && notice.room_node() == Some(room);
+    let outcome = |event: Event| match event {
+        Event::Ack(ack) => Some(checked(ack, business::ADD_ROOM, WHAT).map(drop)),
+        Event::Echo(notice) => has_joined(&notice).then_some(Ok(())),
+        other => other.messages().iter().any(has_joined).then_some(Ok(())),
+    };
+    wait_for(&mut member, WHAT, outcome).await??;
+    Live::raise(&bench.live.answered);
+    member.client.close().await;
+    Ok(())
+}
+
+/// Adds the accounts after the founder, who has the number `first`, and the first member.
+async fn fill(
+    bench: &Bench<'_>,
+    mut founder: LoggedIn,
+    first: usize,
+    room: &str,
+    ids: &[String],
+) -> Outcome<()> {
+    let helpers = if ids.len() >= FILLED_BY_ONE {
+        FILLERS_MAX.min(online(bench)) - 1
     } else {
         0
     };
-    let (first_in, others) = ids.split_at(helpers);
-    fill_by(bench, &mut founder, &room, first_in).await?;
+    let (first_in, others) = ids.split_at(helpers.saturating_sub(1));
+    fill_by(bench, &mut founder, room, first_in).await?;
     let mut fillers = vec![founder];
     for number in 1..=helpers {
         fillers.push(bench.log_in(first + number).await?);
@@ -123,12 +174,12 @@ async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
     let filling = others
         .chunks(share)
         .zip(&mut fillers)
-        .map(|(ids, filler)| fill_by(bench, filler, &room, ids));
+        .map(|(ids, filler)| fill_by(bench, filler, room, ids));
     futures::future::try_join_all(filling).await?;
     for filler in fillers {
         filler.client.close().await;
     }
-    Ok(room)
+    Ok(())
 }
 
 /// A member takes accounts into a room.
@@ -155,13 +206,25 @@ async fn fill_by(bench: &Bench<'_>, by: &mut LoggedIn, room: &str, ids: &[String
 
 /// The answer to a request about rooms.
 pub(super) async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<TimAck> {
+    let ack = |event: Event| match event {
+        Event::Ack(ack) => Some(ack),
+        _ => None,
+    };
+    checked(wait_for(founder, what, ack).await?, request, what)
+}
+
+/// Skips events until `select` accepts one.
+async fn wait_for<T>(login: &mut LoggedIn, what: &str, select: impl Fn(Event) -> Option<T>) -> Outcome<T> {
     let waiting = async {
-        while let Some(event) = founder.events.next().await {
+        while let Some(event) = login.events.next().await {
             match event {
-                Event::Ack(ack) => return Ok(ack),
                 Event::Reconnecting { reason, .. } => return Err(format!("connection lost: {reason}")),
                 Event::Closed(reason) => return Err(reason.to_string()),
-                _ => {}
+                other => {
+                    if let Some(selected) = select(other) {
+                        return Ok(selected);
+                    }
+                }
             }
         }
         Err("the client stopped".to_owned())
@@ -169,8 +232,14 @@ pub(super) async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> 
     let answered = tokio::time::timeout(ANSWER_MAX, waiting).await;
     let seconds = ANSWER_MAX.as_secs();
     let answered = answered.unwrap_or_else(|_| Err(format!("no response within {seconds} s")));
-    let refused = |why: String| Failure::new(&command_line::ACCOUNT_REFUSED, format!("{what}: {why}"));
-    let ack = answered.map_err(refused)?;
+    answered.map_err(|why| refused(what, &why))
+}
+
+fn refused(what: &str, why: &str) -> Failure {
+    Failure::new(&command_line::ACCOUNT_REFUSED, format!("{what}: {why}"))
+}
+
+fn checked(ack: TimAck, request: i32, what: &str) -> Outcome<TimAck> {
     if ack.ok && ack.t == Some(i64::from(request)) {
         return Ok(ack);
     }
@@ -180,11 +249,10 @@ pub(super) async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> 
     if matches!(code, Some(ErrorCode::HasExist | ErrorCode::Repeated)) {
         return Ok(ack);
     }
-    Err(refused(
-        error
-            .info
-            .unwrap_or_else(|| format!("unexpected response {ack:?}")),
-    ))
+    let why = error
+        .info
+        .unwrap_or_else(|| format!("unexpected response {ack:?}"));
+    Err(refused(what, &why))
 }
 
 /// The members of each room who are online, the founder first.

@@ -5,16 +5,17 @@ const HISTORY_DEFAULT: u32 = 10;
 /// Most that it shows.
 pub(super) const HISTORY_MAX: u32 = 100;
 
-const ROOM_USAGE: &str = "/room new [--encrypt] TOPIC, join ID, add ACCOUNT, remove ACCOUNT, leave, or list";
+const ROOM_USAGE: &str =
+    "/room new [--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, leave, or list";
 
 /// What `/help` says, a line each.
-pub(super) const HELP: [&str; 27] = [
+pub(super) const HELP: [&str; 28] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
     "/history [COUNT]      show recent messages in this conversation (default: 10)",
     "/archive [ID]         list the imported conversations, or show one's last 100 messages",
     "/friends              list your friends",
-    "/requests             list the open friend requests",
+    "/requests             list the open friend requests and room invitations",
     "/chat ACCOUNT         chat with an account; this sends a friend request, or accepts one",
     "/decline ACCOUNT      decline a friend request, or withdraw yours and discard the waiting lines",
     "/block [ACCOUNT]      block an account",
@@ -24,6 +25,7 @@ pub(super) const HELP: [&str; 27] = [
     "/status TEXT          send your status to online friends, for example: /status at lunch",
     "/room new TOPIC       create a public room and switch to it; with --encrypt TOPIC, an encrypted one",
     "/room join ID         join a room and switch to it; /room alone returns to the direct chat",
+    "/room decline ID      decline an invitation to a room; /room join ID accepts it",
     "/room add ACCOUNT     add an account to the current room",
     "/room remove ACCOUNT  remove an account from the current room",
     "/room leave | list    leave the current room, or list your rooms",
@@ -137,6 +139,8 @@ pub(super) enum RoomLine {
     Remove(String),
     /// Join this one, and talk there.
     Join(String),
+    /// Decline the invitation to this one.
+    Decline(String),
     /// Take this account in.
     Add(String),
     /// Leave the one that is talked in.
@@ -221,6 +225,7 @@ fn room(rest: &str) -> Line {
         ("new", false) => new_room(&what),
         ("remove", false) => Line::Room(RoomLine::Remove(what)),
         ("join", false) => Line::Room(RoomLine::Join(what)),
+        ("decline", false) => Line::Room(RoomLine::Decline(what)),
         ("add", false) => Line::Room(RoomLine::Add(what)),
         ("leave", true) => Line::Room(RoomLine::Leave),
         ("list", true) => Line::Room(RoomLine::List),

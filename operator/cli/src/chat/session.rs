@@ -11,6 +11,7 @@ mod arrived;
 mod contacts;
 mod encrypted;
 mod history;
+mod invitations;
 mod typed;
 mod waiting;
 
@@ -31,6 +32,7 @@ use account::Prompt;
 use address::AddressChat;
 use encrypted::Keys;
 use futures::future::{BoxFuture, FutureExt as _};
+use invitations::Invitations;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -71,6 +73,7 @@ struct Session<'a> {
     room: Conversation,
     /// The room that is being joined.
     joining: Option<String>,
+    invitations: Invitations,
     accounts: Names,
     outbox: Outbox,
     kept: KeptLines,
@@ -201,6 +204,7 @@ impl<'a> Session<'a> {
             chat_page: chat_page.unwrap_or_default(),
             room: None,
             joining: None,
+            invitations: Invitations::default(),
             accounts,
             outbox: Outbox::default(),
             kept: KeptLines(kept),

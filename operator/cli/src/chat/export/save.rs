@@ -143,7 +143,7 @@ async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room
         .sync_conversations(&mut list)
         .await
         .map_err(failed)?;
-    for item in list.items() {
+    for item in list.items().iter().filter(|item| item.invited != Some(true)) {
         let flags = Flags {
             encrypted: item.encrypted == Some(true),
             pinned: item.pinned,

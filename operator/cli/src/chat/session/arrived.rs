@@ -5,7 +5,7 @@ use crate::terminal::{Colour, Painted, of_others};
 use std::time::{Duration, Instant};
 use tim_client::Event;
 use tim_client::messenger::{Chat, Update};
-use tim_client::wire::extension::message::{ATTACHMENT_NAME, REPLY_TO};
+use tim_client::wire::extension::message::{ATTACHMENT_NAME, FORWARDED, INCOMPLETE, REPLY_TO};
 use tim_client::wire::structs::{business, node_kind, operation};
 use tim_client::wire::{Command, ErrorCode, TimAck, TimMessage, TimNodes, TimPresence};
 
@@ -23,7 +23,10 @@ impl Session<'_> {
                     self.message(message, true).await;
                 }
             }
-            Event::OfflineEnd => self.offline_shown = true,
+            Event::OfflineEnd => {
+                self.offline_shown = true;
+                self.check_invitations().await;
+            }
             Event::Reconnecting {
                 attempt,
                 wait,
@@ -58,8 +61,19 @@ impl Session<'_> {
                 }
             }
             Event::Ack(ack) => Box::pin(self.ack(&ack)).await,
-            // The peer may have accepted the friend request or enabled encryption.
-            Event::Frame(_) => self.start_encryption().await,
+            Event::Frame(_) => match self.client.updates(&event).pop() {
+                // A streamed message is shown once it is stored.
+                Some(Update::Piece { .. }) => {}
+                Some(Update::Changed {
+                    chat: Some(Chat::Room(_)),
+                }) => self.check_invitations().await,
+                Some(Update::Changed { chat: None }) => {
+                    self.check_invitations().await;
+                    self.start_encryption().await;
+                }
+                // The peer may have accepted the friend request or enabled encryption.
+                _ => self.start_encryption().await,
+            },
             Event::Presence(presence) => self.presence(&presence),
             Event::Nodes(nodes) => self.friends(&nodes),
             _ => {}
@@ -229,7 +243,9 @@ impl Session<'_> {
                     self.room = self.room.take().filter(|talked_in| talked_in != room);
                     self.note(&format!("you have left room {room}"));
                 }
-                (Some(business::PULL_ROOM), _) => self.note("member added"),
+                (Some(business::PULL_ROOM), _) => {
+                    self.note("member added; a non-friend may first have to accept an invitation")
+                }
                 _ => {}
             };
         }
@@ -270,9 +286,11 @@ impl Session<'_> {
 fn content(message: &TimMessage) -> String {
     let key = |key| message.extend.as_ref().and_then(|keys| keys.get(key));
     let parts = [
+        key(FORWARDED).map(|_| "(forwarded)".to_owned()),
         key(REPLY_TO).map(|mid| format!("(reply to #{mid})")),
         key(ATTACHMENT_NAME).map(|name| format!("(file {name})")),
         message.data_string.clone(),
+        key(INCOMPLETE).map(|_| "(incomplete)".to_owned()),
     ];
     let text = parts
         .into_iter()

@@ -18,7 +18,10 @@ impl Session<'_> {
 
     pub(super) async fn contact_command(&mut self, line: ContactLine) {
         let result = match line {
-            ContactLine::Requests => self.list_requests().await,
+            ContactLine::Requests => {
+                self.list_invitations().await;
+                self.list_requests().await
+            }
             ContactLine::Chat(name) => return Box::pin(self.chat_with(&name)).await,
             ContactLine::Block(name) => self.block(&name.unwrap_or_else(|| self.peer.clone())).await,
             ContactLine::Unblock(name) => self.remove(&name, &[contact::BLOCKED], "block").await,

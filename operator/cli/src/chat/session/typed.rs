@@ -79,6 +79,7 @@ impl Session<'_> {
                 self.joining = Some(room.clone());
                 self.client.join_room(&room, "").await
             }
+            (RoomLine::Decline(room), _) => return Box::pin(self.decline_invitation(&room)).await,
             (RoomLine::List, _) => self.client.request_rooms().await,
             (RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave, None) => {
                 return self.note("no room is selected; create one with /room new TOPIC");

@@ -191,8 +191,43 @@ fn each_conversation_has_its_own_last_message_to_take_back() {
     let told = bob.errors();
     assert!(told.contains(&format!("revoked message #{number}\n")), "{told}");
     assert!(alice.errors().contains("/burn is not available in rooms"));
+    a_non_friend_answers_invitations(&place, &mut alice);
     for chat in [&mut alice, &mut bob] {
         assert_eq!(chat.finish().code(), Some(0));
     }
     assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+/// The example requires consent.
+fn a_non_friend_answers_invitations(place: &Place, alice: &mut Running) {
+    let shown = |chat: &Running, text: &str, times: usize| {
+        await_that(text, || chat.errors().matches(text).count() == times);
+    };
+    let errors = alice.errors();
+    let room = errors
+        .split("now chatting in room ")
+        .nth(1)
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    let invitation = format!("to the room \"the garden\"; answer with /room join {room} or");
+    assert_eq!(place.exit_code(&["chat", "--as", "carol"]), 0);
+    alice.type_line(&format!("/room join {room}"));
+    shown(alice, "now chatting in room", 2);
+    alice.type_line("/room add carol");
+    shown(alice, "member added", 1);
+
+    let mut carol = place.start(&["chat", "--as", "carol"]);
+    shown(&carol, &invitation, 1);
+    carol.type_line("/requests");
+    carol.type_line(&format!("/room decline {room}"));
+    shown(&carol, "declined the invitation", 1);
+    alice.type_line("/room add carol");
+    shown(&carol, &invitation, 3);
+    carol.type_line(&format!("/room join {room}"));
+    shown(&carol, "now chatting in room", 1);
+    carol.type_line("thanks");
+    alice.await_output("carol: thanks");
+    assert_eq!(carol.finish().code(), Some(0));
 }
