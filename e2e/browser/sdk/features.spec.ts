@@ -28,6 +28,12 @@ function observed() {
   return { seen, WebSocket };
 }
 
+async function exported(client: Client): Promise<string> {
+  let text = "";
+  for await (const line of client.exportAccount()) text += line;
+  return text;
+}
+
 async function search(client: Client, text: string, conversation?: Conversation) {
   const found = [];
   let page: SearchPage | undefined;
@@ -98,6 +104,7 @@ test("full_ invitations, search and forwarding with encrypted rooms", async ({ l
   await alice.encryption.enable(secret);
   for (const { account } of [bob, carol]) await alice.addMember(secret.room, account);
   await expect.poll(summary(bob, secret)).toMatchObject({ invited: true, invitedBy: alice.account });
+  expect(await exported(bob)).not.toContain(secret.room);
   await bob.acceptInvitation(secret.room);
   await carol.declineInvitation(secret.room);
   await expect.poll(summary(carol, secret)).toBeUndefined();
@@ -143,6 +150,8 @@ test("full_ invitations, search and forwarding with encrypted rooms", async ({ l
 
   await alice.configureRoom(plain.room, { announcement: true });
   await expect.poll(summary(bob, plain)).toMatchObject({ announcement: true });
+  await bob.hide(plain);
+  expect(await exported(bob)).toContain("first needle");
 });
 
 test("full_ a device credential logs in and reconnects until its device is removed", async ({ logIn }) => {

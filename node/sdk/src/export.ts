@@ -27,7 +27,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
   if (profile) yield { type: "profile", profile: toBean(profile) };
 
   await client.syncConversations();
-  const summaries = client.conversations;
+  const summaries = client.conversations.filter(({ invited }) => !invited);
   for (const { conversation, contact = "none", encrypted, pinned, muted } of summaries) {
     const { account, room = "" } = conversation;
     const record = await (account ? contactRecord(client, account, contact, hasKeys) : roomRecord(client, room));
@@ -35,8 +35,20 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
     yield* messageRecords(client, conversation);
   }
   const listed = new Set(summaries.map(({ conversation }) => conversationId(conversation)));
-  for (const account of await client.blocked()) {
-    if (!listed.has(conversationId({ account }))) yield await contactRecord(client, account, "blocked", hasKeys);
+  // The list lacks hidden conversations.
+  for (const [relation, accounts] of [
+    ["blocked", await client.blocked()],
+    ["friend", await client.friends()],
+  ] as const) {
+    for (const account of accounts.filter((account) => !listed.has(conversationId({ account })))) {
+      listed.add(conversationId({ account }));
+      yield await contactRecord(client, account, relation, hasKeys);
+      yield* messageRecords(client, { account });
+    }
+  }
+  for (const room of (await client.rooms()).filter((room) => !listed.has(conversationId({ room })))) {
+    yield await roomRecord(client, room);
+    yield* messageRecords(client, { room });
   }
   for (const room of await client.blockedRooms()) yield { type: "room", room, relation: "blocked" };
 
