@@ -20,7 +20,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, PartialObjectMeta};
 use kube::runtime::controller::{Action, Error};
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::{Controller, watcher};
+use kube::runtime::{Controller, WatchStreamExt as _, reflector, watcher};
 use kube::{Client, ResourceExt as _};
 use queue::Queue;
 use std::sync::Arc;
@@ -136,7 +136,13 @@ fn clusters(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    let mut controller = Controller::new(scope.api::<TimCluster>(), watcher::Config::default());
+    let (store, writer) = reflector::store();
+    let changes = watcher(scope.api::<TimCluster>(), watcher::Config::default())
+        // They take more memory than the rest of the object.
+        .modify(|cluster| cluster.metadata.managed_fields = None)
+        .reflect(writer)
+        .applied_objects();
+    let mut controller = Controller::for_stream(changes, store);
     controller = watch_labelled::<StatefulSet>(controller, scope, &context);
     controller = watch_labelled::<Pod>(controller, scope, &context);
     controller = watch_labelled::<PersistentVolumeClaim>(controller, scope, &context);

@@ -1,6 +1,7 @@
 //! Observes a TimCluster: its Kubernetes objects, from the cache or the API server, and the nodes themselves.
 
 mod cache;
+mod packed;
 mod pods;
 mod present;
 mod references;
@@ -51,7 +52,10 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         None => {
             let slot = context.cache.reserve(cluster);
             let snapshot = Arc::new(Box::pin(Snapshot::read(context, cluster)).await?);
-            (Arc::clone(slot.get_or_init(|| snapshot)), false)
+            if let Some(packed) = packed::Packed::new(&snapshot) {
+                slot.get_or_init(|| packed);
+            }
+            (snapshot, false)
         }
     };
     let set = snapshot.stateful_set.as_ref();

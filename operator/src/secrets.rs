@@ -28,7 +28,7 @@ use tim_plan::{common_metadata, data_centers, federation, names, provided_key};
 use zeroize::Zeroizing;
 
 /// The Secrets of one cluster, as they were last read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ClusterSecrets {
     namespace: String,
     cluster: String,

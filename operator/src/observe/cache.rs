@@ -1,5 +1,6 @@
 //! The last snapshot of each cluster, kept until a watch reports a change or the operator writes.
 
+use super::packed::Packed;
 use super::snapshot::Snapshot;
 use kube::runtime::reflector::ObjectRef;
 use parking_lot::Mutex;
@@ -16,7 +17,7 @@ const UNWATCHED_AGE_MAX: Duration = Duration::from_secs(10);
 const WAITING_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// Receives a snapshot once it has been read. If the entry is invalidated during the read, the result is not cached.
-pub(super) type Slot = Arc<OnceLock<Arc<Snapshot>>>;
+pub(super) type Slot = Arc<OnceLock<Packed>>;
 
 struct Entry {
     /// UID and generation of the TimCluster, whose spec names the Secrets to read.
@@ -38,7 +39,8 @@ impl Cache {
     pub(super) fn get(&self, cluster: &TimCluster) -> Option<Arc<Snapshot>> {
         let entries = self.entries.lock();
         let entry = entries.get(&ObjectRef::from_obj(cluster))?;
-        let snapshot = entry.slot.get()?;
+        let packed = entry.slot.get()?;
+        let snapshot = &packed.rest;
         let age_max = if snapshot.has_name_conflict {
             UNWATCHED_AGE_MAX
         } else if snapshot.has_waiting_objects {
@@ -46,7 +48,8 @@ impl Cache {
         } else {
             AGE_MAX
         };
-        (entry.spec == spec(cluster) && entry.started.elapsed() < age_max).then(|| Arc::clone(snapshot))
+        let is_current = entry.spec == spec(cluster) && entry.started.elapsed() < age_max;
+        is_current.then(|| packed.unpack())?.map(Arc::new)
     }
 
     /// Creates an empty entry. Call it before reading, so that a change during the read invalidates the result.
@@ -89,13 +92,17 @@ fn spec(cluster: &TimCluster) -> (Option<String>, Option<i64>) {
 mod tests {
     use super::*;
 
+    fn empty() -> Packed {
+        Packed::new(&Snapshot::default()).unwrap()
+    }
+
     #[test]
     fn a_snapshot_is_dropped_by_a_change_during_or_after_its_read() {
         let mut cluster = TimCluster::new("chat", Default::default());
         cluster.metadata.namespace = Some("eu".into());
         let watched = ObjectRef::new("chat").within("eu");
         let cache = Cache::default();
-        let fill = |slot: Slot| assert!(slot.set(Arc::default()).is_ok());
+        let fill = |slot: Slot| assert!(slot.set(empty()).is_ok());
 
         let slot = cache.reserve(&cluster);
         cache.invalidate(&watched);
@@ -118,7 +125,7 @@ mod tests {
         let key = ObjectRef::from_obj(&cluster);
         let cache = Cache::default();
         let read = || {
-            assert!(cache.reserve(&cluster).set(Arc::default()).is_ok());
+            assert!(cache.reserve(&cluster).set(empty()).is_ok());
             cache.entries.lock()[&key].waiting_age_max.as_secs()
         };
         assert_eq!([(); 7].map(|()| read()), [10, 20, 40, 80, 160, 300, 300]);

@@ -23,7 +23,7 @@ const EXPLAINED_PODS_MAX: usize = 3;
 const EVENTS_MAX: u32 = 100;
 
 /// The Kubernetes objects of a cluster at one time.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Snapshot {
     pub(crate) secrets: ClusterSecrets,
     pub(super) databases: DatabaseSecrets,
