@@ -19,6 +19,8 @@ from .usage import own_cpu_seconds
 REPOSITORY = Path(__file__).resolve().parents[2]
 TOOLS = Path(os.environ.get("TIM_TEST_BIN", Path.home() / ".cache/timcluster/bin"))
 WAIT_SECONDS_MAX = 1_200
+# The API server scans a namespace for every list request, so one namespace for all would measure that.
+CLUSTERS_PER_NAMESPACE = 10
 # The operator counts as idle after this long without a write.
 SETTLED_SECONDS = 20
 AUDIT_POLICY = """
@@ -128,7 +130,10 @@ def peak_megabytes(pid: int) -> float:
 def clusters(options: argparse.Namespace, root: Path) -> None:
     kubectl = [TOOLS / "kubectl", "--kubeconfig", root / "admin.kubeconfig"]
     kind = {"apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "spec": {"replicas": options.replicas}}
-    items = [{**kind, "metadata": {"name": f"chat{number}"}} for number in range(options.clusters)]
+    names = [{"name": f"chat{n}", "namespace": f"team{n // CLUSTERS_PER_NAMESPACE}"} for n in range(options.clusters)]
+    spaces = sorted({name["namespace"] for name in names})
+    items = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": space}} for space in spaces]
+    items += [{**kind, "metadata": name} for name in names]
     (root / "clusters.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     with ExitStack() as stack:
         start_api_server(stack, root)
@@ -140,7 +145,7 @@ def clusters(options: argparse.Namespace, root: Path) -> None:
         operator = stack.enter_context(process(log, *command, env=environment))
         started, requests = time.monotonic(), Requests(root / "audit.log")
         wait_until("the operator to stop writing", requests.has_settled, operator, log)
-        if (created := len(run(*kubectl, "get", "statefulsets", "--output=name").split())) != options.clusters:
+        if (created := len(run(*kubectl, "get", "statefulsets", "-A", "-o=name").split())) != options.clusters:
             sys.exit(f"the operator created {created} StatefulSets:\n{log.read_text()[-2000:]}")
         setup, cpu = requests.last_write - started, own_cpu_seconds(operator.pid)
         time.sleep(options.idle_seconds)
