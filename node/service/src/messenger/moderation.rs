@@ -15,6 +15,7 @@ use tim_core::conversation::{
 };
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
+use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::REACTION;
@@ -110,7 +111,13 @@ impl Service {
         self.check_room(&principal.account, room)?;
         self.check_room(author, room)?;
         let operation = RoomOperation::Unreact(mid);
-        self.moderated_room(principal, room, operation).await?;
+        let found = self.moderated_room(principal, room, operation).await?;
+        let by = &principal.account;
+        // The home refuses the others. It cannot tell a removed reaction from one that has text.
+        let is_allowed = *by == AccountId::system() || by == author || found.rank(by) > found.rank(author);
+        if is_allowed && self.is_reaction_removed((room, mid), author).await? {
+            return Ok(());
+        }
         let removal = TimMessage {
             ms_type: message_kind::ROOM,
             od_type: REACTION,
@@ -127,6 +134,24 @@ impl Service {
             sealed,
         );
         Box::pin(self.commit(draft)).await.map(drop)
+    }
+
+    async fn is_reaction_removed(
+        &self,
+        (room, mid): (&RoomId, Mid),
+        author: &AccountId,
+    ) -> Result<bool, Error> {
+        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
+        let Some(entry) = databases.entry_by_mid(&conversation, mid).await? else {
+            return Ok(false);
+        };
+        let found = databases.annotations(&[(conversation, entry.seq)], 0).await?;
+        let reaction = found
+            .first()
+            .and_then(|found| found.annotations.reactions.get(author));
+        let reaction = reaction.and_then(|reaction| Envelope::open(&reaction.body).ok()?.message().ok());
+        Ok(reaction
+            .is_some_and(|one| one.data_string.unwrap_or_default().is_empty() && one.data_binary.is_none()))
     }
 
     async fn moderate(
