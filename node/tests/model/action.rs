@@ -3,13 +3,16 @@
 /// One of [`USERS`] accounts.
 pub(crate) type User = usize;
 pub(crate) const USERS: usize = 4;
+/// The number of federated clusters.
+pub(crate) const CLUSTERS: usize = 3;
 
 /// [`PRIVATE`] or [`OPEN`]. At the start, the user with the same number is the room's founder and only member.
 pub(crate) type RoomNumber = usize;
 pub(crate) const PRIVATE: RoomNumber = 0;
 pub(crate) const OPEN: RoomNumber = 1;
 
-/// Numbers a step. Any text that the step sends carries this number, and later steps refer to a message by it.
+/// Numbers a step. Any text that the step sends carries this number, and later steps refer to a message, a link or a
+/// credential by it.
 pub(crate) type Marker = usize;
 
 /// Whether a message carries a file, which holds the message's first text.
@@ -17,7 +20,40 @@ pub(crate) fn has_file(marker: Marker, within: Option<RoomNumber>) -> bool {
     marker.is_multiple_of(3) && within.is_none()
 }
 
+/// Returns the users that a message mentions.
+pub(crate) fn mentioned(marker: Marker) -> Vec<User> {
+    match marker % 8 {
+        1 => Vec::from_iter(0..USERS),
+        2 | 7 => vec![marker / 4 % USERS, (marker / 4 + 1) % USERS],
+        _ => Vec::new(),
+    }
+}
+
+/// Whether the send hook refuses a text.
+pub(crate) fn is_offensive(marker: Marker) -> bool {
+    marker % 13 == 12
+}
+
 pub(crate) type Step = (Marker, Action);
+
+/// The configuration that a history runs under.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Policy {
+    #[default]
+    Plain,
+    /// Invitations need consent, and a send hook moderates texts.
+    Strict,
+}
+
+impl Policy {
+    pub(crate) fn of(seed: u64) -> Self {
+        if seed.is_multiple_of(2) {
+            Self::Plain
+        } else {
+            Self::Strict
+        }
+    }
+}
 
 /// Every user has both devices, on different nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +68,8 @@ pub(crate) const DEVICES: [Device; 2] = [Device::Classic, Device::Modern];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
+    /// No role, but the credential of a bot or a device.
+    Holder(Marker),
     Read,
     Operate,
     Admin,
@@ -67,7 +105,10 @@ impl Chat {
 pub(crate) enum Setting {
     Closed,
     HistoryHidden,
+    Announcement,
 }
+
+pub(crate) const SETTINGS: [Setting; 3] = [Setting::Closed, Setting::HistoryHidden, Setting::Announcement];
 
 /// The size of a notice's text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +123,10 @@ pub(crate) enum Action {
     Disconnect(User, Device),
     /// Registers a third device for push notifications, and leaves it offline.
     RegisterPush(User),
+    /// Obtains a credential for a fourth device, the laptop.
+    Remember(User),
+    /// Logs in with a credential, and out again.
+    LogIn(Marker),
     /// Connects the device first if necessary.
     As(User, Device, Request),
     Api(Role, Call),
@@ -102,20 +147,43 @@ pub(crate) enum Fault {
 impl Action {
     /// Returns the message that it refers to.
     pub(crate) fn target(self) -> Option<Marker> {
-        use Request::{Burn, Download, Edit, MarkRead, MuteChat, React, Revoke};
         match self {
             Self::As(
                 _,
                 _,
-                Edit(target)
-                | React(target)
-                | Revoke(target)
-                | Burn(target)
-                | MarkRead(target)
-                | MuteChat(target, _)
-                | Download(target),
+                Request::Edit(target)
+                | Request::React(target)
+                | Request::RemoveReaction(target, _)
+                | Request::Revoke(target)
+                | Request::Burn(target)
+                | Request::Pin(target, _)
+                | Request::MarkRead(target)
+                | Request::MuteChat(target, _)
+                | Request::Clear(target)
+                | Request::Download(target)
+                | Request::Forward(target, _),
             )
-            | Self::Api(_, Call::DeleteMessage(target)) => Some(target),
+            | Self::Api(_, Call::DeleteMessage(target) | Call::Repost(_, target)) => Some(target),
+            _ => None,
+        }
+    }
+
+    /// Returns the link or the credential that it presents.
+    pub(crate) fn token(self) -> Option<Marker> {
+        match self {
+            Self::LogIn(token)
+            | Self::Api(Role::Holder(token), _)
+            | Self::As(_, _, Request::In(_, RoomRequest::Follow(token))) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// Returns the conversation that it stores a message in, and the room that the message is private within.
+    pub(crate) fn destination(self) -> Option<(Chat, Option<RoomNumber>)> {
+        match self {
+            Self::As(_, _, Request::Send(chat, within)) => Some((chat, within)),
+            Self::As(_, _, Request::Forward(_, chat) | Request::Finish(chat) | Request::Abandon(chat))
+            | Self::Api(_, Call::Post(_, chat) | Call::Pipe(_, chat)) => Some((chat, None)),
             _ => None,
         }
     }
@@ -129,11 +197,21 @@ pub(crate) enum Request {
     Block(User),
     /// Quotes the conversation's previous message. With a room, a direct message is private between two of its members.
     Send(Chat, Option<RoomNumber>),
+    /// Sends a message with a copy of another message's file.
+    Forward(Marker, Chat),
+    /// Starts a streamed message with its first piece. It has the number of the step that will end it.
+    Start(Chat, Marker),
+    /// Adds a piece to the streamed message, and finishes it.
+    Finish(Chat),
+    /// Closes the connection that writes the streamed message.
+    Abandon(Chat),
     /// Sends a transient message.
     Stream(Chat, Option<RoomNumber>),
     Type(Chat),
     Edit(Marker),
     React(Marker),
+    RemoveReaction(Marker, User),
+    Pin(Marker, bool),
     /// Carries a text, as when a client sends back a copy of the message.
     Revoke(Marker),
     Burn(Marker),
@@ -141,7 +219,19 @@ pub(crate) enum Request {
     /// Sets the user's preference `muted` for the conversation of a message.
     MuteChat(Marker, bool),
     Download(Marker),
+    /// Clears a conversation's history up to a message.
+    Clear(Marker),
+    Hide(Chat),
     History(Chat),
+    /// Pages forwards through the messages after a step.
+    Newer(Chat, Marker),
+    /// Pages through the matches in one conversation or in all.
+    Search(Option<Chat>),
+    Pins(Chat),
+    /// Looks up a user by its login name.
+    Find(User),
+    /// Removes the laptop.
+    Forget,
     Receipts(Chat),
     List,
     /// Reads what an export holds besides the list and the histories: friends, blocks, rooms and their leaders.
@@ -153,6 +243,12 @@ pub(crate) enum Request {
 pub(crate) enum RoomRequest {
     Join(Text),
     Add(User, Text),
+    Accept,
+    Decline,
+    CreateLink,
+    RevokeLinks,
+    /// Joins by a link.
+    Follow(Marker),
     Reject(User),
     Remove(User),
     Ban(User),
@@ -173,11 +269,26 @@ pub(crate) enum RoomRequest {
 pub(crate) enum Call {
     /// Sends a friend request with a text, as the first user.
     Greet(User, User),
+    /// Sends a message as a user.
+    Post(User, Chat),
+    /// Sends another text with the ID of a posted message.
+    Repost(User, Marker),
+    /// Sends a streamed message as a user.
+    Pipe(User, Chat),
     AddMember(RoomNumber, User),
+    /// Accepts a user's invitation.
+    AcceptFor(RoomNumber, User),
+    /// Creates a link as the founder.
+    Link(RoomNumber),
     HandOver(RoomNumber, User),
     Silence(RoomNumber, User, bool),
     Set(RoomNumber, Setting, bool),
     ReadMessages(Chat),
+    SearchFor(User),
+    IssueBot(User),
+    RemoveBot(User),
+    LogOut(User),
+    ResetPassword(User),
     DeleteMessage(Marker),
     DeleteRoom(RoomNumber),
     DeleteAccount(User),

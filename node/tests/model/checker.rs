@@ -21,9 +21,11 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long accounts and read positions may take to reach the other data centre, in virtual time.
 const REPLICATION_DELAY: Duration = Duration::from_secs(2);
 /// Nodes pause for 100 ms after sending events or push notifications, and merge those of that time.
-const BATCH_PAUSE: Duration = Duration::from_millis(120);
+pub(crate) const BATCH_PAUSE: Duration = Duration::from_millis(120);
 /// How long a node may take to decide that a message wakes no device.
 const PUSH_DELAY: Duration = Duration::from_secs(1);
+/// How long a streamed message may take to follow a change of its permission or its recipients.
+const STREAM_DELAY: Duration = Duration::from_millis(1_100);
 
 /// A difference between the model and the nodes.
 #[derive(Debug)]
@@ -49,12 +51,15 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     // At the end, every user reads everything in every way.
     let used = BTreeSet::from_iter(checker.model.sent.values().map(|(chat, _)| *chat));
     let read = BTreeSet::from_iter(checker.model.read.keys().map(|(_, chat)| *chat));
+    let pinned = BTreeSet::from_iter(checker.model.pins.iter().map(|pin| checker.model.sent[pin].0));
     for (user, device) in devices() {
         let mut reads = Vec::from_iter(used.iter().copied().map(Request::History));
         match device {
             Device::Classic => reads.push(Request::Export),
             Device::Modern => {
-                reads.extend(read.iter().copied().map(Request::Receipts).chain([Request::List]))
+                reads.extend(read.iter().copied().map(Request::Receipts));
+                reads.extend(pinned.iter().copied().map(Request::Pins));
+                reads.extend([Request::List, Request::Search(None)]);
             }
         }
         checker
@@ -85,8 +90,8 @@ pub(crate) struct Checker<'a> {
 impl<'a> Checker<'a> {
     pub(crate) fn new(driver: Driver<'a>) -> Self {
         Self {
+            model: Model::new(driver.subject.policy),
             driver,
-            model: Model::new(),
             cached_until: Instant::now(),
         }
     }
@@ -141,11 +146,34 @@ impl<'a> Checker<'a> {
             self.chat_of(action).filter(|_| stores_nothing),
         );
         let head = self.head(unchanged).await;
-        let expected = match denial {
+        let mut expected = match denial {
             None => Expected::of(&self.model, &next, (marker, action), &self.driver.mids),
             Some(_) => Expected::default(),
         };
+        expected.of_stream(&self.model, &next, (marker, action));
         let before = std::mem::replace(&mut self.model, next);
+        self.perform(marker, action, denial).await?;
+        check!(
+            head == self.head(unchanged).await,
+            "an action without effect stores nothing",
+            "an entry was stored"
+        );
+        if let Some(chat) = chat {
+            self.await_events(chat).await?;
+            sleep(POLL_INTERVAL).await;
+        }
+        if denial.is_none() && changes_an_account(action) {
+            self.await_replication().await;
+        }
+        if before.stream.or(self.model.stream).is_some() {
+            self.drain(STREAM_DELAY).await;
+        }
+        self.await_delivery(marker, action).await?;
+        self.check_signals(action, &expected).await?;
+        self.check_visibility(&before)
+    }
+
+    async fn perform(&mut self, marker: Marker, action: Action, denial: Option<Denial>) -> Checked {
         match action {
             Action::Connect(user, device) => self.driver.connect(user, device).await,
             Action::Disconnect(user, device) => self.driver.disconnect(user, device).await,
@@ -158,23 +186,19 @@ impl<'a> Checker<'a> {
                 sleep(PUSH_DELAY).await;
                 self.driver.register_push(user).await;
             }
+            Action::Remember(user) => self.driver.remember(marker, user).await,
+            Action::LogIn(credential) => {
+                let found = self.driver.log_in(marker, credential).await;
+                let expected = denial.is_none().then(|| self.model.credentials[&credential].user);
+                check!(
+                    found == expected,
+                    "credentials",
+                    "user {found:?} instead of {expected:?}"
+                );
+            }
             Action::Fault(_) => unreachable!("the model skips it"),
         }
-        check!(
-            head == self.head(unchanged).await,
-            "an action without effect stores nothing",
-            "an entry was stored"
-        );
-        if let Some(chat) = chat {
-            self.await_events(chat).await?;
-            sleep(POLL_INTERVAL).await;
-        }
-        if let Action::As(_, _, Request::MarkRead(_) | Request::MuteChat(..)) = action {
-            self.await_replication().await;
-        }
-        self.await_delivery(marker, action).await?;
-        self.check_signals(action, &expected).await?;
-        self.check_visibility(&before)
+        Ok(())
     }
 
     /// No text has reached a device or a webhook that may see it neither before the step nor after it.
@@ -227,8 +251,8 @@ impl<'a> Checker<'a> {
                 .iter()
                 .any(|user| self.model.muted_chats.contains(&(*user, chat)))
         };
-        let pause = match action {
-            Action::As(_, _, Request::Send(chat, _)) if is_muted(chat) => PUSH_DELAY,
+        let pause = match action.destination() {
+            Some((chat, _)) if is_muted(chat) => PUSH_DELAY,
             _ if allowed.is_empty() => Duration::ZERO,
             _ => BATCH_PAUSE,
         };
@@ -272,14 +296,18 @@ impl<'a> Checker<'a> {
 
     /// A new message or reaction reaches all online devices of its recipients, and an edit at least those of its author.
     async fn await_delivery(&mut self, marker: Marker, action: Action) -> Checked {
-        let (Action::As(author, _, request), Some(text)) = (action, self.model.texts.get(&marker)) else {
+        let Some(text) = self.model.texts.get(&marker) else {
             return Ok(());
         };
-        let is_due = |(user, device): &&(User, Device)| match request {
-            Request::Send(..) => text.recipients.contains(user),
-            Request::React(_) => text.recipients.contains(user) && *device == Device::Modern,
-            Request::Edit(_) => (*user, *device) == (author, Device::Modern),
-            _ => false,
+        let shows = |user, target| !self.model.has_cleared(user, self.model.sent[&target].0, target);
+        let is_due = |&&(user, device): &&(User, Device)| match action {
+            Action::As(_, _, Request::React(target)) => {
+                text.recipients.contains(&user) && device == Device::Modern && shows(user, target)
+            }
+            Action::As(author, _, Request::Edit(target)) => {
+                (user, device) == (author, Device::Modern) && shows(user, target)
+            }
+            _ => action.destination().is_some() && text.recipients.contains(&user),
         };
         let due = self.driver.online.keys().filter(is_due);
         let due: BTreeSet<_> = due.map(|&(user, device)| (user, device, marker)).collect();
@@ -323,14 +351,17 @@ impl<'a> Checker<'a> {
                 "refused with {:?}",
                 self.driver.received.errors
             );
-            return self.check_response(caller, request, response).await;
+            return self.check_response(marker, caller, request, response).await;
         };
         let error = match response {
             Some(response) => response.error,
             None => {
                 self.until(|received| !received.errors.is_empty()).await;
                 let errors = std::mem::take(&mut self.driver.received.errors);
-                let is_numbered = matches!(request, Request::Send(..) | Request::Edit(_) | Request::React(_));
+                let is_numbered = matches!(
+                    request,
+                    Request::Send(..) | Request::Forward(..) | Request::Edit(_) | Request::React(_)
+                );
                 let is_named = errors
                     .iter()
                     .all(|(_, _, ack)| !is_numbered || ack.t2 == Some(marker as i64));
@@ -354,7 +385,9 @@ impl<'a> Checker<'a> {
     }
 
     async fn call(&mut self, marker: Marker, role: Role, call: Call, denial: Option<Denial>) -> Checked {
-        if let (Call::DeleteAccount(user), None) = (call, denial) {
+        if let (Call::DeleteAccount(user) | Call::LogOut(user) | Call::ResetPassword(user), None) =
+            (call, denial)
+        {
             for device in DEVICES {
                 self.driver.disconnect(user, device).await;
             }
@@ -366,16 +399,7 @@ impl<'a> Checker<'a> {
             "permission of a role",
             "{status} {body}"
         );
-        let chat = match call {
-            Call::ReadMessages(chat) if denial.is_none() => Some(chat),
-            _ => None,
-        };
-        let messages = self
-            .model
-            .messages
-            .values()
-            .filter(|message| Some(message.chat) == chat);
-        let expected: BTreeSet<Marker> = messages.flat_map(|message| message.markers()).collect();
+        let expected = denial.map_or_else(|| self.model.returned_by(marker, call), |_| BTreeSet::new());
         let found = BTreeSet::from_iter(markers(body.to_string().as_bytes()));
         check!(
             found == expected,
@@ -414,13 +438,28 @@ impl<'a> Checker<'a> {
                 Request::AddFriend(peer, _) | Request::RemoveFriend(peer) | Request::Block(peer),
             )
             | Action::Api(_, Call::Greet(user, peer)) => Some(Chat::between(user, peer)),
+            _ if action.destination().is_some() => action.destination().map(|(chat, _)| chat),
             _ if action.target().is_some() => action.target().map(|target| self.model.sent[&target].0),
-            Action::As(_, _, Request::Send(chat, _) | Request::Stream(chat, _)) => Some(chat),
+            Action::As(_, _, Request::Stream(chat, _) | Request::Start(chat, _)) => Some(chat),
             Action::As(_, _, Request::In(room, _)) => Some(Chat::Room(room)),
             Action::Api(_, call) => call.room().map(Chat::Room),
             _ => None,
         }
     }
+}
+
+/// Whether an action changes state that is replicated apart from a conversation's events.
+fn changes_an_account(action: Action) -> bool {
+    use Request::{Clear, Forget, Hide, MarkRead, MuteChat};
+    matches!(
+        action,
+        Action::Remember(_)
+            | Action::As(_, _, MarkRead(_) | MuteChat(..) | Clear(_) | Hide(_) | Forget)
+            | Action::Api(
+                _,
+                Call::IssueBot(_) | Call::RemoveBot(_) | Call::LogOut(_) | Call::ResetPassword(_)
+            )
+    )
 }
 
 /// The model does not know when a mute ends.

@@ -1,25 +1,28 @@
 //! Performs actions on real nodes.
 
-use crate::action::{
-    Call, Chat, Device, Marker, OPEN, PRIVATE, Request, Role, RoomNumber, Setting, USERS, User, has_file,
-};
-use crate::frames::{Frame, mute_seconds};
+use crate::action::{Chat, Device, Marker, OPEN, PRIVATE, Request, Role, RoomRequest, USERS, User, has_file};
+use crate::checker::BATCH_PAUSE;
+use crate::frames::Frame;
 use crate::signals::Signal;
 use crate::state::Model;
 use crate::subject::Subject;
 use crate::support::http;
-use crate::support::messenger::request;
+use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{self, Raw};
 use futures::FutureExt as _;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tim_wire::extension::message::{ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH};
-use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event};
+use tim_wire::extension::message::{ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH, MENTIONS, REACTION};
+use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event, login};
 use tim_wire::structs::{business, operation};
 use tim_wire::{
-    Command, Encoding, ServerFrame, TimAck, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,
+    Command, Encoding, ServerFrame, TimAck, TimAuth, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,
 };
+
+/// The IDs of the devices with credentials.
+pub(crate) const LAPTOP: &str = "laptop";
+pub(crate) const BOT: &str = "bot";
 
 pub(crate) fn text(marker: Marker) -> String {
     format!("~marker{marker}~")
@@ -53,12 +56,14 @@ pub(crate) struct Received {
 /// The accounts and rooms of one history.
 pub(crate) struct Driver<'a> {
     pub(crate) subject: &'a Subject,
-    names: Vec<String>,
+    pub(crate) names: Vec<String>,
     pub(crate) accounts: Vec<String>,
     pub(crate) rooms: Vec<String>,
     pub(crate) online: BTreeMap<(User, Device), Raw>,
     /// The `mid` of each message, from its echo.
     pub(crate) mids: BTreeMap<Marker, i64>,
+    /// The links and credentials.
+    pub(crate) tokens: BTreeMap<Marker, String>,
     pub(crate) received: Received,
     /// The download paths that users have obtained, with their messages.
     pub(crate) paths: Vec<(User, Marker, String)>,
@@ -78,7 +83,9 @@ impl<'a> Driver<'a> {
         let mut rooms = Vec::new();
         for room in [PRIVATE, OPEN] {
             let body = json!({"founder": accounts[room], "topic": "topic", "private": room == PRIVATE});
-            let (_, made) = subject.call(0, Role::Admin, ("POST", "/rooms"), body).await;
+            let (_, made) = subject
+                .call(0, subject.token(Role::Admin), ("POST", "/rooms"), body)
+                .await;
             rooms.push(made["room"].as_str().unwrap().to_owned());
         }
         Self {
@@ -97,6 +104,7 @@ impl<'a> Driver<'a> {
             rooms,
             online: BTreeMap::new(),
             mids: BTreeMap::new(),
+            tokens: BTreeMap::new(),
             received: Received::default(),
         }
     }
@@ -132,6 +140,37 @@ impl<'a> Driver<'a> {
         };
         client.call(registration).await;
         client.close_with(1000).await;
+    }
+
+    pub(crate) async fn remember(&mut self, marker: Marker, user: User) {
+        let port = self.subject.sites[marker % 2].client_port;
+        let mut client = Raw::messenger(port, &self.names[user], Some(LAPTOP), Encoding::Thrift).await;
+        let token = client.call(request("deviceCredential")).await.token;
+        self.tokens.insert(marker, token.unwrap());
+        client.close_with(1000).await;
+    }
+
+    /// Returns the account that a credential logs in to.
+    pub(crate) async fn log_in(&self, marker: Marker, credential: Marker) -> Option<User> {
+        let token = self.tokens[&credential].clone();
+        let device = if token.starts_with("tim-bot-") {
+            BOT
+        } else {
+            LAPTOP
+        };
+        let mut extend = messenger_auth("", Some(device)).extend;
+        extend
+            .get_or_insert_default()
+            .insert(login::CREDENTIAL.to_owned(), token);
+        let auth = TimAuth {
+            extend,
+            ..TimAuth::default()
+        };
+        let mut client = Raw::connect(self.subject.sites[marker % 2].client_port).await;
+        client.send_struct(Command::Auth, &auth).await;
+        let ack = client.login_answer().await;
+        client.close_with(1000).await;
+        ack.ok.then(|| self.user(&ack.n.unwrap()))
     }
 
     pub(crate) async fn disconnect(&mut self, user: User, device: Device) {
@@ -171,7 +210,7 @@ impl<'a> Driver<'a> {
         }
         for ((user, device), frame, encoding) in frames {
             let signal = self.decode((user, device), &frame, encoding);
-            if !matches!(signal, Some(Signal::Transient(_))) {
+            if !matches!(signal, Some(Signal::Transient(_) | Signal::Piece(..))) {
                 self.note(user, device, &frame.payload);
             }
             self.received
@@ -221,6 +260,9 @@ impl<'a> Driver<'a> {
                     operation::REVOKE | operation::BURN => {
                         return Some(Signal::Erased(message.od_type, message.mid.unwrap()));
                     }
+                    REACTION if markers(payload).is_empty() => {
+                        return Some(Signal::Unreacted(message.mid.unwrap()));
+                    }
                     operation::BUSINESS => return Some(Signal::Notice(message.bn_type.unwrap())),
                     _ => {}
                 }
@@ -245,6 +287,9 @@ impl<'a> Driver<'a> {
             event::CHANGED => Signal::Changed(chat),
             event::READ => Signal::Read(chat, actor(), event.mid.unwrap()),
             event::TYPING => Signal::Typing(chat, actor()),
+            event::PINS => Signal::Pins(chat),
+            event::PIECE => Signal::Piece(chat, actor(), event.message_id.unwrap() as Marker),
+            event::DISCARDED => Signal::Discarded(chat, actor(), event.message_id.unwrap() as Marker),
             _ => panic!("{event:?}"),
         }
     }
@@ -258,17 +303,27 @@ impl<'a> Driver<'a> {
         given: Request,
     ) -> Option<TimResponse> {
         let mut frame = self.frame(model, marker, (user, device), given);
+        if let Request::Abandon(_) = given {
+            self.disconnect(user, device).await;
+            tokio::time::sleep(BATCH_PAUSE).await;
+            self.connect(user, device).await;
+        }
+        let prelude = self.prelude(model, marker, user, given);
         let client = self.online.get_mut(&(user, device)).unwrap();
+        let mut file = None;
+        if let Some(prelude) = prelude {
+            let response = client.try_call(prelude).await;
+            if response.error.is_some() && !matches!(given, Request::Finish(_)) {
+                return Some(response);
+            }
+            file = response.attachment.map(|copy| copy.id);
+        }
         match (given, &mut frame) {
             (_, Frame::Message(Command::Message, message)) if self.subject.federation.is_some() => {
                 encrypt(client, message).await
             }
             (Request::Send(_, within), Frame::Message(_, message)) if has_file(marker, within) => {
-                let file = upload(client, self.subject.sites[device as usize].client_port, message).await;
-                message
-                    .extend
-                    .get_or_insert_default()
-                    .extend(file.map(|id| (ATTACHMENT.to_owned(), id)));
+                file = upload(client, self.subject.sites[device as usize].client_port, message).await;
             }
             (Request::Export, _) => {
                 for rtype in [
@@ -288,11 +343,17 @@ impl<'a> Driver<'a> {
         }
         match frame {
             Frame::Extension(request) => {
-                let response = client.try_call(*request).await;
-                self.note(user, device, &response.encode_payload(Encoding::Json));
-                return Some(response);
+                return Some(self.exchange(marker, (user, device), given, *request).await);
             }
-            Frame::Message(command, message) => client.send_struct(command, &*message).await,
+            Frame::Message(command, mut message) => {
+                if let Some(id) = file {
+                    message
+                        .extend
+                        .get_or_insert_default()
+                        .insert(ATTACHMENT.to_owned(), id);
+                }
+                client.send_struct(command, &*message).await
+            }
             Frame::Request(command, request) => client.send_struct(command, &request).await,
             Frame::Nodes(nodes) => client.send_struct(Command::Nodes, &nodes).await,
         }
@@ -300,55 +361,38 @@ impl<'a> Driver<'a> {
         None
     }
 
-    /// Returns the status and the body of the admin API's response.
-    pub(crate) async fn call(&self, model: &Model, marker: Marker, role: Role, call: Call) -> (u16, Value) {
-        let account = |user: User| &self.accounts[user];
-        let room = |room: RoomNumber| format!("/rooms/{}", self.rooms[room]);
-        let history = |chat| self.history_path(chat);
-        let (method, path, body) = match call {
-            Call::Greet(user, peer) => {
-                let path = format!(
-                    "/accounts/{}/roster/{}?text={}",
-                    account(user),
-                    account(peer),
-                    text(marker)
-                );
-                ("PUT", path, Value::Null)
+    /// Joins the pages of a response, and keeps what later steps refer to.
+    async fn exchange(
+        &mut self,
+        marker: Marker,
+        (user, device): (User, Device),
+        given: Request,
+        mut request: TimRequest,
+    ) -> TimResponse {
+        let (client, mut items) = (self.online.get_mut(&(user, device)).unwrap(), Vec::new());
+        let mut response = loop {
+            let mut page = client.try_call(request.clone()).await;
+            items.extend(page.messages.take().into_iter().flatten());
+            match given {
+                Request::Search(_) if page.more == Some(true) => request.token = page.token,
+                Request::Newer(..) if page.more == Some(true) => {
+                    request.after = items.last().unwrap().message.mid
+                }
+                _ => break page,
             }
-            Call::AddMember(number, user) => ("PUT", room(number) + "/members/" + account(user), Value::Null),
-            Call::HandOver(number, user) => ("PATCH", room(number), json!({"founder": account(user)})),
-            Call::Silence(number, user, on) => (
-                "PUT",
-                room(number) + "/muted/" + account(user),
-                json!({"seconds": mute_seconds(marker, on)}),
-            ),
-            Call::Set(number, Setting::Closed, on) => {
-                ("PATCH", room(number) + "/settings", json!({"closed": on}))
-            }
-            Call::Set(number, Setting::HistoryHidden, on) => {
-                ("PATCH", room(number) + "/settings", json!({"historyHidden": on}))
-            }
-            Call::ReadMessages(chat) => ("GET", history(chat), Value::Null),
-            Call::DeleteMessage(target) => (
-                "DELETE",
-                format!("{}/{}", history(model.sent[&target].0), self.mids[&target]),
-                Value::Null,
-            ),
-            Call::DeleteRoom(number) => ("DELETE", room(number) + "?removeMembers=true", Value::Null),
-            Call::DeleteAccount(user) => ("DELETE", format!("/accounts/{}", account(user)), Value::Null),
         };
-        self.subject.call(marker % 2, role, (method, &path), body).await
-    }
-
-    /// Returns the admin API's path of a conversation's history.
-    pub(crate) fn history_path(&self, chat: Chat) -> String {
-        match chat {
-            Chat::Direct(one, other) => format!(
-                "/accounts/{}/history/{}",
-                self.accounts[one], self.accounts[other]
-            ),
-            Chat::Room(room) => format!("/rooms/{}/history", self.rooms[room]),
+        let mid = match given {
+            Request::Abandon(_) => items.first().and_then(|item| item.message.mid),
+            _ => response.mid,
+        };
+        self.mids.extend(mid.map(|mid| (marker, mid)));
+        if let Request::In(_, RoomRequest::CreateLink) = given {
+            self.tokens
+                .extend(response.token.clone().map(|token| (marker, token)));
         }
+        response.messages = Some(items);
+        self.note(user, device, &response.encode_payload(Encoding::Json));
+        response
     }
 }
 
@@ -364,10 +408,9 @@ fn about(op: &str, message: &TimMessage) -> TimRequest {
 /// Makes a message's text its ciphertext. Nodes check only the key epoch.
 async fn encrypt(client: &mut Raw, message: &mut TimMessage) {
     let epoch = client.try_call(about("conversationKeys", message)).await.epoch;
-    message
-        .extend
-        .get_or_insert_default()
-        .extend(epoch.map(|epoch| (KEY_EPOCH.to_owned(), epoch)));
+    let extend = message.extend.get_or_insert_default();
+    extend.extend(epoch.map(|epoch| (KEY_EPOCH.to_owned(), epoch)));
+    extend.remove(MENTIONS);
     message.data_binary = message
         .data_string
         .replace(ENCRYPTED_PLACEHOLDER.to_owned())
@@ -376,7 +419,7 @@ async fn encrypt(client: &mut Raw, message: &mut TimMessage) {
 
 /// Uploads a message's text as a file, and returns its ID. Returns `None` if the sender may not write to the conversation.
 async fn upload(client: &mut Raw, port: u16, message: &TimMessage) -> Option<String> {
-    let content = message.data_string.clone()?;
+    let content = text(message.id? as Marker);
     let request = TimRequest {
         name: Some("file".to_owned()),
         size: Some(content.len() as i64),

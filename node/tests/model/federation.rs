@@ -4,25 +4,27 @@
 //! changes hold. The protocol makes one exception, which [`Races`] tracks.
 
 use crate::action::{
-    Action, Chat, Device, Fault, Marker, PRIVATE, Request, RoomRequest, Setting, Step, USERS, User,
+    Action, CLUSTERS, Call, Chat, Device, Fault, Marker, PRIVATE, Request, Role, RoomRequest, Setting, Step,
+    USERS, User,
 };
 use crate::checker::{Checked, Checker, POLL_INTERVAL, Violation, check};
 use crate::driver::{Driver, markers};
 use crate::promises::Promised;
-use crate::reads::listing_of;
 use crate::state::Listing;
-use crate::subject::{CLUSTERS, Subject};
+use crate::subject::Subject;
 use crate::support::PATIENCE;
 use crate::support::federation::Federation;
 use crate::support::federation::users::{Master, befriend, join};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU16, Ordering};
-use tim_wire::extension::TimResponse;
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::time::{Instant, sleep};
 
 const FOUNDER: User = 0;
 const ROOM: Chat = Chat::Room(PRIVATE);
+const UNSUPPORTED: &str = "startMessage pinMessage pins removeReaction configureRoom acceptInvitation declineInvitation \
+    createLink revokeLinks joinByLink findAccount deviceCredential";
 
 /// The last two users share a cluster.
 fn host(user: User) -> usize {
@@ -80,7 +82,8 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
         }
     }
     subject.skew(0, 0);
-    result
+    result?;
+    run.check_refusals().await
 }
 
 async fn start<'a>(subject: &'a Subject, net: &Federation) -> Driver<'a> {
@@ -165,6 +168,55 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Nodes refuse what addresses do not support, and search no ciphertext.
+    async fn check_refusals(&mut self) -> Checked {
+        let found = self.read(FOUNDER, Request::Search(None)).await;
+        check!(
+            found.error.is_none() && found.messages == Some(Vec::new()),
+            "search",
+            "{found:?}"
+        );
+        let Checker { driver, model, .. } = &mut self.checker;
+        for op in UNSUPPORTED.split_whitespace() {
+            let request = TimRequest {
+                mid: Some(1),
+                message_id: Some(1),
+                seconds: Some(60),
+                pinned: Some(true),
+                announcement: Some(true),
+                account: Some(driver.accounts[1].clone()),
+                name: Some("name".to_owned()),
+                token: Some("link".to_owned()),
+                ..driver.in_chat(op, FOUNDER, ROOM)
+            };
+            let founder = driver.online.get_mut(&(FOUNDER, Device::Modern)).unwrap();
+            let error = format!("{:?}", founder.try_call(request).await.error);
+            check!(
+                error.contains("TIM-P127"),
+                "refusal for addresses",
+                "{op}: {error}"
+            );
+        }
+        // The marker selects the founder's cluster.
+        let (marker, calls) = (
+            100,
+            [
+                Call::Post(FOUNDER, ROOM),
+                Call::Pipe(FOUNDER, ROOM),
+                Call::IssueBot(FOUNDER),
+            ],
+        );
+        for call in calls {
+            let (_, body) = driver.call(model, marker, Role::Admin, call).await;
+            check!(
+                body.to_string().contains("TIM-P127"),
+                "refusal for addresses",
+                "{call:?}: {body}"
+            );
+        }
+        Ok(())
+    }
+
     async fn await_agreement(&mut self) -> Checked {
         let Races {
             restricted,
@@ -226,8 +278,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Both sides of a contact agree, and every cluster shows the room as the founder's does.
-    async fn compare_lists(&mut self, members: &BTreeSet<User>) -> Checked {
+    async fn lists(&mut self) -> BTreeMap<(User, Chat), TimConversation> {
         let mut items = BTreeMap::new();
         for user in 0..USERS {
             for item in self
@@ -243,12 +294,30 @@ impl Run<'_> {
                 items.insert((user, chat), item);
             }
         }
-        let listing = |user, chat| items.get(&(user, chat)).map(listing_of);
+        items
+    }
+
+    /// Both sides of a contact agree, and every cluster shows the room as the founder's does.
+    async fn compare_lists(&mut self, members: &BTreeSet<User>) -> Checked {
+        let items = self.lists().await;
+        let listing = |user, chat| {
+            items
+                .get(&(user, chat))
+                .map(|item| self.checker.driver.listing_of(item))
+        };
+        let is_hidden =
+            |user, chat| self.promised.hidden.contains(&(user, chat)) && listing(user, chat).is_none();
         let contact = |user, peer| match listing(user, Chat::between(user, peer)) {
             Some(Listing::Contact(contact)) => contact,
             _ => "none",
         };
         for (user, peer) in (0..USERS).flat_map(|user| (0..USERS).map(move |peer| (user, peer))) {
+            if [user, peer]
+                .iter()
+                .any(|one| is_hidden(*one, Chat::between(user, peer)))
+            {
+                continue;
+            }
             let sides = (contact(user, peer), contact(peer, user));
             let do_agree = matches!(
                 sides,
@@ -270,12 +339,12 @@ impl Run<'_> {
             "no acknowledged change is lost",
             "the members are {members:?}"
         );
-        for user in 0..USERS {
+        for user in (0..USERS).filter(|user| !is_hidden(*user, ROOM)) {
             let expected = members.contains(&user).then(|| Listing::Room {
                 members: members.len(),
                 is_leader: user == FOUNDER,
                 is_muted: self.muted.contains(&user),
-                settings: [self.is_closed, false],
+                settings: [self.is_closed, false, false],
             });
             let found = listing(user, ROOM);
             check!(
@@ -287,7 +356,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Every participant reads the promised messages and no others, in the same order.
+    /// Every participant reads the promised messages that it has not cleared and no others, in the same order. Half of them page forwards.
     async fn compare_histories(&mut self, chat: Chat, users: &BTreeSet<User>) -> Checked {
         let open = self.races.maybe_void.clone();
         let messages = self.promised.messages.iter();
@@ -297,19 +366,26 @@ impl Run<'_> {
             .collect();
         let mut orders = BTreeSet::new();
         for &user in users {
-            let items = self
-                .read(user, Request::History(chat))
-                .await
-                .messages
-                .into_iter()
-                .flatten();
+            let request = [Request::History(chat), Request::Newer(chat, 0)][user % 2];
+            let mut items = self.read(user, request).await.messages.unwrap_or_default();
+            if request != Request::History(chat) {
+                items.reverse();
+            }
+            let items = items.into_iter();
             let mut found = Vec::from_iter(items.map(|item| {
                 let texts = BTreeSet::from_iter(markers(&item.encode_payload(Encoding::Thrift)));
                 (item.message.id.unwrap() as Marker, texts)
             }));
             found.retain(|(marker, _)| !open.contains(marker));
-            orders.insert(Vec::from_iter(found.iter().map(|(marker, _)| *marker)));
-            let found = BTreeMap::from_iter(found);
+            let cleared = &self.promised.cleared;
+            let is_common =
+                |marker: &Marker| users.iter().all(|user| !cleared.contains_key(&(*user, *marker)));
+            orders.insert(Vec::from_iter(
+                found.iter().map(|(marker, _)| *marker).filter(is_common),
+            ));
+            found.retain(|(marker, _)| cleared.get(&(user, *marker)) != Some(&false));
+            let (found, mut expected) = (BTreeMap::from_iter(found), expected.clone());
+            expected.retain(|marker, _| !cleared.contains_key(&(user, *marker)));
             check!(
                 found == expected,
                 "no acknowledged change is lost",

@@ -1,16 +1,25 @@
 //! Turns requests into frames.
 
-use crate::action::{Chat, Device, Marker, Request, RoomNumber, RoomRequest, Setting, Text, User};
-use crate::driver::{Driver, text};
+use crate::action::{
+    Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, SETTINGS, Text, USERS, User, mentioned,
+};
+use crate::driver::{Driver, LAPTOP, text};
+use crate::hook::CENSORED;
 use crate::state::Model;
 use crate::support::messenger::{in_room, request, with_peer};
+use std::collections::BTreeMap;
 use tim_wire::extension::TimRequest;
-use tim_wire::extension::message::{EDIT, REACTION, REPLY_TO};
+use tim_wire::extension::message::{EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean};
 
+/// Small, so that responses have several pages.
+const PAGE: i32 = 4;
+/// A link outlasts its history, also with a wrong clock.
+pub(crate) const LINK_SECONDS: i64 = 7 * 86_400;
+
 impl Driver<'_> {
-    fn name(&self, user: User, chat: Chat) -> &str {
+    pub(crate) fn name(&self, user: User, chat: Chat) -> &str {
         match chat {
             Chat::Room(room) => &self.rooms[room],
             Chat::Direct(..) => &self.accounts[chat.peer_of(user).unwrap()],
@@ -22,6 +31,64 @@ impl Driver<'_> {
             Chat::Room(_) => in_room(op, self.name(user, chat)),
             Chat::Direct(..) => with_peer(op, self.name(user, chat)),
         }
+    }
+
+    /// Returns the text that a client sends in a message or an edit.
+    pub(crate) fn content(&self, marker: Marker) -> String {
+        match self.subject.policy {
+            Policy::Plain => text(marker),
+            Policy::Strict => text(marker) + &text(CENSORED),
+        }
+    }
+
+    /// Returns the quote and the mentions of the message `id`, which is written from step `marker` on.
+    pub(crate) fn extend(
+        &self,
+        model: &Model,
+        (marker, id): (Marker, Marker),
+        chat: Chat,
+    ) -> BTreeMap<String, String> {
+        let quote = model
+            .quoted(marker, chat)
+            .map(|quoted| (REPLY_TO.to_owned(), self.mids[&quoted].to_string()));
+        let accounts = Vec::from_iter(mentioned(id).into_iter().map(|user| self.accounts[user].as_str()));
+        let mentions = match accounts.len() {
+            0 => None,
+            USERS => Some(EVERYONE.to_owned()),
+            _ => Some(accounts.join(",")),
+        };
+        quote
+            .into_iter()
+            .chain(mentions.map(|value| (MENTIONS.to_owned(), value)))
+            .collect()
+    }
+
+    /// Returns the request that precedes a step's [`frame`](Self::frame).
+    pub(crate) fn prelude(
+        &self,
+        model: &Model,
+        marker: Marker,
+        user: User,
+        given: Request,
+    ) -> Option<TimRequest> {
+        Some(match given {
+            Request::Forward(target, chat) => {
+                let to = self.in_chat("", user, chat);
+                TimRequest {
+                    mid: Some(self.mids[&target]),
+                    to_peer: to.peer,
+                    to_room: to.room,
+                    ..self.in_chat("copyAttachment", user, model.sent[&target].0)
+                }
+            }
+            Request::Start(chat, id) => TimRequest {
+                message_id: Some(id as i64),
+                extend: Some(self.extend(model, (marker, id), chat)),
+                ..self.in_chat("startMessage", user, chat)
+            },
+            Request::Finish(_) => piece(marker, self.content(marker).len(), ".".to_owned()),
+            _ => return None,
+        })
     }
 
     fn message(
@@ -37,7 +104,10 @@ impl Driver<'_> {
         }
         // Only the modern device numbers its edits, reactions and erasures.
         message.id = (od_type == operation::NORMAL || device == Device::Modern).then_some(marker as i64);
-        message.data_string = Some(text(marker));
+        message.data_string = Some(match od_type {
+            operation::NORMAL | EDIT => self.content(marker),
+            _ => text(marker),
+        });
         Box::new(message)
     }
 
@@ -48,7 +118,6 @@ impl Driver<'_> {
         (user, device): (User, Device),
         given: Request,
     ) -> Frame {
-        let in_chat = |op, chat| self.in_chat(op, user, chat);
         let message = |od_type, place| self.message((marker, user, device), od_type, place);
         let on = |command, od_type, target: Marker| {
             let (chat, within) = model.sent[&target];
@@ -56,9 +125,11 @@ impl Driver<'_> {
             message.mid = Some(self.mids[&target]);
             Frame::Message(command, message)
         };
-        let at = |op, target: Marker| TimRequest {
-            mid: Some(self.mids[&target]),
-            ..in_chat(op, model.sent[&target].0)
+        let send = |chat, within| {
+            let mut message = message(operation::NORMAL, (chat, within));
+            message.extend =
+                Some(self.extend(model, (marker, marker), chat)).filter(|extend| !extend.is_empty());
+            Frame::Message(Command::Message, message)
         };
         let roster =
             |rtype, peer: User, size| business(rtype, (&self.accounts[peer], None), notice(marker, size));
@@ -66,31 +137,16 @@ impl Driver<'_> {
             Request::AddFriend(peer, size) => roster(business::ADD_ROSTER, peer, Some(size)),
             Request::RemoveFriend(peer) => roster(business::REMOVE_ROSTER, peer, None),
             Request::Block(peer) => roster(business::BLOCK_ROSTER, peer, None),
-            Request::Send(chat, within) => {
-                let mut message = message(operation::NORMAL, (chat, within));
-                let quoted = model.quoted(marker, chat).map(|quoted| self.mids[&quoted]);
-                message.extend = quoted.map(|mid| [(REPLY_TO.to_owned(), mid.to_string())].into());
-                Frame::Message(Command::Message, message)
-            }
+            Request::Send(chat, within) => send(chat, within),
+            Request::Forward(_, chat) => send(chat, None),
             Request::Stream(chat, within) => {
                 Frame::Message(Command::Message, message(operation::STREAM, (chat, within)))
             }
-            Request::Type(chat) => extension(in_chat("typing", chat)),
             Request::Edit(target) => on(Command::Message, EDIT, target),
             Request::React(target) => on(Command::Message, REACTION, target),
             Request::Revoke(target) => on(Command::RevokeMessage, operation::REVOKE, target),
             Request::Burn(target) => on(Command::BurnMessage, operation::BURN, target),
-            Request::MarkRead(target) => extension(at("read", target)),
-            Request::Download(target) => extension(at("download", target)),
-            Request::MuteChat(target, on) => extension(TimRequest {
-                muted: Some(on),
-                ..in_chat("preferences", model.sent[&target].0)
-            }),
-            Request::History(chat) if device == Device::Modern => extension(TimRequest {
-                limit: Some(100),
-                ..in_chat("history", chat)
-            }),
-            Request::History(chat) => {
+            Request::History(chat) if device == Device::Classic => {
                 let request = TimReq {
                     rtype: Some(if matches!(chat, Chat::Room(_)) { 2 } else { 1 }),
                     node: Some(self.name(user, chat).to_owned()),
@@ -100,15 +156,61 @@ impl Driver<'_> {
                 };
                 Frame::Request(Command::PullMessages, request)
             }
-            Request::Receipts(chat) => extension(in_chat("receipts", chat)),
             Request::Export => Frame::Nodes(TimNodes {
                 ntype: node_kind::ROOM_INFO,
                 nodelist: Some(self.rooms.clone()),
                 ..TimNodes::default()
             }),
-            Request::List => extension(request("conversations")),
             Request::In(room, request) => self.room_frame(marker, &self.rooms[room], request),
+            _ => extension(self.extension(model, marker, user, given)),
         }
+    }
+
+    fn extension(&self, model: &Model, marker: Marker, user: User, given: Request) -> TimRequest {
+        let in_chat = |op, chat| self.in_chat(op, user, chat);
+        let at = |op, target: Marker| TimRequest {
+            mid: Some(self.mids[&target]),
+            ..in_chat(op, model.sent[&target].0)
+        };
+        let mut request = match given {
+            Request::Start(_, id) => piece(id, 0, self.content(id)),
+            Request::Finish(_) => request("finishMessage"),
+            Request::Type(chat) => in_chat("typing", chat),
+            Request::RemoveReaction(target, _) => at("removeReaction", target),
+            Request::Pin(target, _) => at("pinMessage", target),
+            Request::MarkRead(target) => at("read", target),
+            Request::MuteChat(target, _) => in_chat("preferences", model.sent[&target].0),
+            Request::Clear(target) => at("clearHistory", target),
+            Request::Hide(chat) => in_chat("hide", chat),
+            Request::Download(target) => at("download", target),
+            // The writer of an abandoned message finds its `mid` in history.
+            Request::History(chat) | Request::Newer(chat, _) | Request::Abandon(chat) => {
+                in_chat("history", chat)
+            }
+            Request::Search(chat) => chat.map_or_else(|| request("search"), |chat| in_chat("search", chat)),
+            Request::Pins(chat) => in_chat("pins", chat),
+            Request::Receipts(chat) => in_chat("receipts", chat),
+            Request::Find(_) => request("findAccount"),
+            Request::Forget => request("removeDevice"),
+            Request::List => request("conversations"),
+            _ => unreachable!("{given:?} has another command"),
+        };
+        match given {
+            Request::Finish(_) => request.message_id = Some(marker as i64),
+            Request::RemoveReaction(_, author) => request.account = Some(self.accounts[author].clone()),
+            Request::Pin(_, on) => request.pinned = Some(on),
+            Request::MuteChat(_, on) => request.muted = Some(on),
+            Request::History(_) => request.limit = Some(100),
+            Request::Newer(chat, after) => {
+                let mid = model.quoted(after + 1, chat).map_or(0, |last| self.mids[&last]);
+                (request.after, request.limit) = (Some(mid), Some(PAGE));
+            }
+            Request::Search(_) => (request.text, request.limit) = (Some(needle(marker)), Some(PAGE)),
+            Request::Find(other) => request.name = Some(self.names[other].clone()),
+            Request::Forget => request.device = Some(LAPTOP.to_owned()),
+            _ => {}
+        }
+        request
     }
 
     fn room_frame(&self, marker: Marker, room: &str, given: RoomRequest) -> Frame {
@@ -126,6 +228,21 @@ impl Driver<'_> {
             RoomRequest::Leave => return membership(business::LEAVE_ROOM, None, None),
             RoomRequest::BlockRoom => return membership(business::BLOCK_ROOM, None, None),
             RoomRequest::Dissolve => return membership(business::CANCEL_ROOM, None, None),
+            RoomRequest::Accept => return extension(in_room("acceptInvitation", room)),
+            RoomRequest::Decline => return extension(in_room("declineInvitation", room)),
+            RoomRequest::RevokeLinks => return extension(in_room("revokeLinks", room)),
+            RoomRequest::CreateLink => {
+                return extension(TimRequest {
+                    seconds: Some(LINK_SECONDS),
+                    ..in_room("createLink", room)
+                });
+            }
+            RoomRequest::Follow(link) => {
+                return extension(TimRequest {
+                    token: Some(self.tokens[&link].clone()),
+                    ..request("joinByLink")
+                });
+            }
             RoomRequest::Mute(user, on) => {
                 let (account, seconds) = (Some(account(user)), Some(mute_seconds(marker, on)));
                 return extension(TimRequest {
@@ -135,11 +252,12 @@ impl Driver<'_> {
                 });
             }
             RoomRequest::Configure(setting, on) => {
-                let [closed, history_hidden] =
-                    [Setting::Closed, Setting::HistoryHidden].map(|one| (one == setting).then_some(on));
+                let [closed, history_hidden, announcement] =
+                    SETTINGS.map(|one| (one == setting).then_some(on));
                 return extension(TimRequest {
                     closed,
                     history_hidden,
+                    announcement,
                     ..in_room("configureRoom", room)
                 });
             }
@@ -165,6 +283,24 @@ pub(crate) enum Frame {
 
 fn extension(request: TimRequest) -> Frame {
     Frame::Extension(Box::new(request))
+}
+
+fn piece(id: Marker, offset: usize, text: String) -> TimRequest {
+    TimRequest {
+        message_id: Some(id as i64),
+        offset: Some(offset as i64),
+        text: Some(text),
+        ..request("appendMessage")
+    }
+}
+
+/// Returns what a step searches for: all texts, or those whose number has one first digit.
+pub(crate) fn needle(marker: Marker) -> String {
+    if marker.is_multiple_of(2) {
+        "~MARKER".to_owned()
+    } else {
+        format!("~Marker{}", 1.max(marker / 12))
+    }
 }
 
 fn business(rtype: i32, (node, node2): (&str, Option<String>), req_str: Option<String>) -> Frame {

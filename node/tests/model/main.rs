@@ -1,6 +1,7 @@
 //! Checks real nodes against a reference model of permissions, visibility and derived state, with generated histories.
 //!
-//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test.
+//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test, and
+//! `TIM_TEST_MODEL_SHRINK_RUNS` limits the runs that shrink a failure.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -10,11 +11,15 @@
 )]
 
 mod action;
+mod calls;
 mod checker;
+mod coverage;
 mod driver;
 mod federation;
 mod frames;
 mod generator;
+mod hook;
+mod lists;
 mod partition;
 mod permissions;
 mod promises;
@@ -28,16 +33,14 @@ mod subject;
 #[path = "../support/mod.rs"]
 mod support;
 
-use action::Step;
+use action::{Policy, Step};
 use checker::Violation;
-use std::collections::BTreeSet;
+use coverage::{CLUSTER_SEEDS, CUT_SEEDS, LINKED_SEEDS};
 use std::ops::Range;
 use subject::{Subject, Topology};
 
 /// The most runs that one failure is shrunk with.
 const SHRINK_RUNS_MAX: usize = 80;
-/// The default seeds for one cluster.
-const CLUSTER_SEEDS: Range<u64> = 135..151;
 
 /// How a history is run. Each run has new accounts and rooms.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,14 +57,14 @@ struct Runner {
 }
 
 impl Runner {
-    async fn start(mode: Mode) -> Self {
+    async fn start(mode: Mode, policy: Policy) -> Self {
         let topology = match mode {
             Mode::Cluster => Topology::Cluster,
             Mode::DataCenters | Mode::CutDataCenters => Topology::DataCenters,
             Mode::Federation => Topology::Federation,
         };
         Self {
-            subject: Box::pin(Subject::start(topology)).await,
+            subject: Box::pin(Subject::start(topology, policy)).await,
             mode,
         }
     }
@@ -77,7 +80,9 @@ impl Runner {
     /// Removes ever smaller runs of steps, as long as the same rule is violated.
     async fn shrink(&self, mut history: Vec<Step>, mut violation: Violation) -> (Vec<Step>, Violation) {
         let (mut length, mut end) = (history.len() / 2, history.len());
-        for _ in 0..SHRINK_RUNS_MAX {
+        let runs =
+            std::env::var("TIM_TEST_MODEL_SHRINK_RUNS").map_or(SHRINK_RUNS_MAX, |runs| runs.parse().unwrap());
+        for _ in 0..runs {
             if end == 0 {
                 (length, end) = (length / 2, history.len());
             }
@@ -96,17 +101,33 @@ impl Runner {
     }
 }
 
-/// Returns the seeds of `TIM_TEST_MODEL_SEEDS`, or else `default`.
-fn seeds_or(default: Range<u64>) -> Range<u64> {
-    std::env::var("TIM_TEST_MODEL_SEEDS").map_or(default, |seeds| {
-        let (from, to) = seeds.split_once("..").expect("TIM_TEST_MODEL_SEEDS is FROM..TO");
-        from.parse().unwrap()..to.parse().unwrap()
-    })
+/// Returns the seeds of `TIM_TEST_MODEL_SEEDS`.
+fn chosen_seeds() -> Option<Range<u64>> {
+    let seeds = std::env::var("TIM_TEST_MODEL_SEEDS").ok()?;
+    let (from, to) = seeds.split_once("..").expect("TIM_TEST_MODEL_SEEDS is FROM..TO");
+    Some(from.parse().unwrap()..to.parse().unwrap())
 }
 
-/// Runs all seeds. Reports every violation, and shrinks the first.
-async fn check_seeds(mode: Mode, seeds: Range<u64>) {
-    let runner = Runner::start(mode).await;
+fn seeds_or(default: &[u64]) -> Vec<u64> {
+    chosen_seeds().map_or_else(|| default.to_vec(), Vec::from_iter)
+}
+
+/// Runs the seeds of each policy on nodes of their own. Federated clusters have one configuration.
+async fn check_seeds(mode: Mode, seeds: Vec<u64>) {
+    let is_plain = |seed: &u64| mode == Mode::Federation || Policy::of(*seed) == Policy::Plain;
+    let (plain, strict): (Vec<_>, Vec<_>) = seeds.into_iter().partition(is_plain);
+    let mut failures = Vec::new();
+    for (policy, seeds) in [(Policy::Plain, plain), (Policy::Strict, strict)] {
+        if !seeds.is_empty() {
+            failures.extend(Box::pin(first_failure(mode, policy, seeds)).await);
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Reports every violation, and shrinks the first.
+async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<String> {
+    let runner = Runner::start(mode, policy).await;
     let generate = match mode {
         Mode::CutDataCenters => generator::history_with_wrong_clocks,
         Mode::Federation => generator::federated_history,
@@ -119,10 +140,11 @@ async fn check_seeds(mode: Mode, seeds: Range<u64>) {
             first.get_or_insert((seed, violation));
         }
     }
-    if let Some((seed, violation)) = first {
-        let (history, Violation { rule, detail }) = runner.shrink(generate(seed), violation).await;
-        panic!("seed {seed}, shrunk: {rule}: {detail}\n{history:?}");
-    }
+    let (seed, violation) = first?;
+    let (history, Violation { rule, detail }) = runner.shrink(generate(seed), violation).await;
+    Some(format!(
+        "seed {seed}, {policy:?}, shrunk: {rule}: {detail}\n{history:?}"
+    ))
 }
 
 #[tokio::test(start_paused = true)]
@@ -132,23 +154,23 @@ async fn generated_histories_agree_with_the_model() {
 
 #[tokio::test(start_paused = true)]
 async fn linked_data_centers_agree_with_the_model() {
-    check_seeds(Mode::DataCenters, seeds_or(40..42)).await;
+    check_seeds(Mode::DataCenters, seeds_or(LINKED_SEEDS)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn cut_data_centers_converge() {
-    check_seeds(Mode::CutDataCenters, seeds_or(44..47)).await;
+    check_seeds(Mode::CutDataCenters, seeds_or(CUT_SEEDS)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn federated_clusters_converge() {
-    check_seeds(Mode::Federation, seeds_or(0..2)).await;
+    check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
 }
 
 /// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
 #[tokio::test(start_paused = true)]
 async fn full_ten_thousand_histories() {
-    let Range { start, end } = seeds_or(100..10_100);
+    let Range { start, end } = chosen_seeds().unwrap_or(100..10_100);
     for batch in start / 100..end.div_ceil(100) {
         let mode = match batch % 20 {
             0 => Mode::DataCenters,
@@ -157,30 +179,7 @@ async fn full_ten_thousand_histories() {
             _ => Mode::Cluster,
         };
         let seeds = start.max(batch * 100)..end.min((batch + 1) * 100);
-        check_seeds(mode, seeds.clone()).await;
+        check_seeds(mode, seeds.clone().collect()).await;
         eprintln!("seeds {seeds:?} passed");
     }
-}
-
-/// A generator that has stopped producing an allowed or a refused form of an action would check nothing about it.
-#[test]
-fn default_seeds_cover_every_action_both_ways() {
-    let mut seen = BTreeSet::new();
-    for seed in CLUSTER_SEEDS {
-        let mut model = state::Model::new();
-        for (marker, action) in generator::history(seed) {
-            let next = model.after(marker, action);
-            let name = format!("{action:?}");
-            let words = name.split(|c: char| !c.is_alphabetic()).map(str::to_owned);
-            seen.extend(words.map(|word| (word, next.is_ok())));
-            model = next.unwrap_or(model);
-        }
-    }
-    let actions = "AddFriend RemoveFriend Block Send Stream Type Edit React Revoke Burn MarkRead MuteChat Download History Receipts \
-        Join Add Reject Remove Ban Leave BlockRoom Dissolve Mute Configure SetManager Transfer Describe \
-        Greet AddMember HandOver Silence Set ReadMessages DeleteMessage DeleteRoom DeleteAccount";
-    let wanted = actions
-        .split(' ')
-        .flat_map(|name| [true, false].map(|is_allowed| (name.to_owned(), is_allowed)));
-    assert_eq!(Vec::from_iter(wanted.filter(|one| !seen.contains(one))), []);
 }

@@ -1,10 +1,10 @@
 //! Renders the model's rules as the documentation's permission tables.
 
 use crate::action::{
-    Action, Call, Chat, Device, OPEN, PRIVATE, Request, RoomNumber, RoomRequest, Setting, Text, User,
+    Action, Call, Chat, Device, OPEN, PRIVATE, Policy, Request, RoomNumber, RoomRequest, Setting, Text, User,
 };
 use crate::rules::least_role;
-use crate::state::{Model, Relation, Switch};
+use crate::state::{Link, Model, Relation, Switch};
 use std::fmt::Write as _;
 
 /// The user whose permissions a column shows.
@@ -13,11 +13,15 @@ const CALLER: User = 2;
 const OTHER: User = 3;
 /// The messages that the caller and the other user have sent.
 const OWN: usize = 1;
-const OTHERS: usize = 2;
+/// It has a file.
+const OTHERS: usize = 3;
+/// The founder's link to the room, and the step that is checked.
+const LINK: usize = 4;
+const NEXT: usize = 5;
 
 type Column = (&'static str, fn(&mut Model, RoomNumber));
 
-const ROOM_COLUMNS: [Column; 7] = [
+const ROOM_COLUMNS: [Column; 9] = [
     ("Founder", |model, room| model.rooms[room].founder = CALLER),
     ("Manager", |model, room| {
         _ = model.rooms[room].managers.insert(CALLER)
@@ -28,6 +32,13 @@ const ROOM_COLUMNS: [Column; 7] = [
     }),
     ("Member of a closed room", |model, room| {
         model.rooms[room].settings[Setting::Closed as usize] = Switch::ByLeader
+    }),
+    ("Member of an announcement room", |model, room| {
+        model.rooms[room].settings[Setting::Announcement as usize] = Switch::ByLeader
+    }),
+    ("Invitee", |model, room| {
+        model.rooms[room].part(CALLER);
+        model.rooms[room].invited.insert(CALLER, room);
     }),
     ("Non-member", |model, room| model.rooms[room].part(CALLER)),
     ("Banned", |model, room| {
@@ -47,10 +58,20 @@ const DIRECT_COLUMNS: [Column; 3] = [
 fn message_rows(chat: Chat) -> Vec<(&'static str, Request)> {
     vec![
         ("Read history", Request::History(chat)),
+        ("Search", Request::Search(Some(chat))),
+        ("List the pinned messages", Request::Pins(chat)),
+        ("Clear its history", Request::Clear(OTHERS)),
+        ("Hide the conversation", Request::Hide(chat)),
+        (
+            "Forward a file from it",
+            Request::Forward(OTHERS, Chat::Direct(CALLER, CALLER)),
+        ),
         ("Send", Request::Send(chat, None)),
+        ("Stream a message", Request::Start(chat, NEXT + 1)),
         ("Send a transient message", Request::Stream(chat, None)),
         ("Report typing", Request::Type(chat)),
         ("React", Request::React(OTHERS)),
+        ("Pin a message", Request::Pin(OTHERS, true)),
         ("Edit its own message", Request::Edit(OWN)),
         ("Revoke its own message", Request::Revoke(OWN)),
         (
@@ -66,12 +87,17 @@ fn room_rows(room: RoomNumber) -> Vec<(&'static str, Request)> {
             "Join, or request to join a private room",
             RoomRequest::Join(Text::Short),
         ),
-        ("Add a member", RoomRequest::Add(1 - room, Text::Short)),
+        ("Accept an invitation", RoomRequest::Accept),
+        ("Decline an invitation", RoomRequest::Decline),
+        ("Join by a link", RoomRequest::Follow(LINK)),
+        ("Add or invite a member", RoomRequest::Add(1 - room, Text::Short)),
+        ("Create a link", RoomRequest::CreateLink),
+        ("Revoke the links", RoomRequest::RevokeLinks),
         ("Remove a member", RoomRequest::Remove(OTHER)),
         ("Ban a member", RoomRequest::Ban(OTHER)),
         ("Mute a member", RoomRequest::Mute(OTHER, true)),
         (
-            "Close the room, or hide its history",
+            "Close the room, hide its history or make it an announcement room",
             RoomRequest::Configure(Setting::Closed, true),
         ),
         ("Change the details", RoomRequest::Describe(true)),
@@ -84,13 +110,17 @@ fn room_rows(room: RoomNumber) -> Vec<(&'static str, Request)> {
         "Message a member privately",
         Request::Send(Chat::between(CALLER, OTHER), Some(room)),
     ));
+    rows.push((
+        "Remove the reaction of an account without rank",
+        Request::RemoveReaction(OTHERS, OTHER),
+    ));
     rows.extend(in_room.map(|(name, request)| (name, Request::In(room, request))));
     rows
 }
 
 /// Whether the caller may send a request after both users have written to `chat` and `column` has been applied.
 fn allows(chat: Chat, room: RoomNumber, column: &Column, request: Request) -> bool {
-    let mut model = Model::new();
+    let mut model = Model::new(Policy::Plain);
     model.rooms[room].members.extend([CALLER, OTHER]);
     (model.relations[CALLER][OTHER], model.relations[OTHER][CALLER]) = (Relation::Added, Relation::Added);
     for (marker, author) in [(OWN, CALLER), (OTHERS, OTHER)] {
@@ -102,8 +132,17 @@ fn allows(chat: Chat, room: RoomNumber, column: &Column, request: Request) -> bo
             .unwrap();
     }
     column.1(&mut model, room);
+    let creator = model.rooms[room].founder;
+    model.links.insert(
+        LINK,
+        Link {
+            room,
+            creator,
+            revocations: 0,
+        },
+    );
     model
-        .after(3, Action::As(CALLER, Device::Modern, request))
+        .after(NEXT, Action::As(CALLER, Device::Modern, request))
         .is_ok()
 }
 
@@ -168,9 +207,18 @@ fn role_table() -> String {
             "Hide a room's history",
             Call::Set(OPEN, Setting::HistoryHidden, true),
         ),
+        (
+            "Make a room an announcement room",
+            Call::Set(OPEN, Setting::Announcement, true),
+        ),
+        ("Accept an account's invitation", Call::AcceptFor(PRIVATE, OTHER)),
+        ("Create a link to an open room", Call::Link(OPEN)),
+        ("Revoke a device's or a bot's credential", Call::RemoveBot(OTHER)),
+        ("Log an account out", Call::LogOut(OTHER)),
         ("Delete a message", Call::DeleteMessage(OWN)),
         ("Delete a room", Call::DeleteRoom(OPEN)),
         ("Add a member to a private room", Call::AddMember(PRIVATE, OTHER)),
+        ("Create a link to a private room", Call::Link(PRIVATE)),
         ("Change a room's founder or managers", Call::HandOver(OPEN, OTHER)),
         (
             "Reveal a room's history",
@@ -180,6 +228,17 @@ fn role_table() -> String {
             "Add a text to a notice that is sent as an account",
             Call::Greet(CALLER, OTHER),
         ),
+        (
+            "Send a message as an account",
+            Call::Post(CALLER, Chat::Room(OPEN)),
+        ),
+        (
+            "Stream a message as an account",
+            Call::Pipe(CALLER, Chat::Room(OPEN)),
+        ),
+        ("Issue a bot credential", Call::IssueBot(OTHER)),
+        ("Reset a password", Call::ResetPassword(OTHER)),
+        ("Search an account's messages", Call::SearchFor(OTHER)),
         ("Read messages", Call::ReadMessages(Chat::Room(OPEN))),
         ("Delete an account", Call::DeleteAccount(OTHER)),
     ] {

@@ -1,42 +1,32 @@
 //! Compares the responses to reads with the model.
 
-use crate::action::{Chat, DEVICES, Device, Marker, Request, USERS, User};
+use crate::action::{Chat, DEVICES, Device, Marker, PRIVATE, Request, RoomRequest, USERS, User};
 use crate::checker::{Checked, Checker, Violation, check};
-use crate::driver::markers;
-use crate::state::{Listing, Room};
+use crate::driver::{markers, text};
+use crate::frames::needle;
+use crate::state::{Message, Room};
 use crate::support::http;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_wire::extension::message::REPLY_TO;
-use tim_wire::extension::{TimConversation, TimResponse};
+use tim_wire::extension::message::{INCOMPLETE, REPLY_TO};
+use tim_wire::extension::{TimHistoryItem, TimResponse};
 use tim_wire::structs::node_kind;
 use tim_wire::{Encoding, TimMessage, WireStruct as _};
 
-fn marker_of(message: &TimMessage) -> Option<Marker> {
+pub(crate) fn marker_of(message: &TimMessage) -> Option<Marker> {
     markers(&message.encode_payload(Encoding::Json)).pop()
-}
-
-pub(crate) fn listing_of(item: &TimConversation) -> Listing<'_> {
-    item.contact.as_deref().map_or_else(
-        || Listing::Room {
-            members: item.members.unwrap() as usize,
-            is_leader: item.moderator.unwrap(),
-            is_muted: item.muted_until.is_some(),
-            settings: [item.closed, item.history_hidden].map(Option::unwrap),
-        },
-        Listing::Contact,
-    )
 }
 
 impl Checker<'_> {
     /// Checks the response to an allowed request.
     pub(crate) async fn check_response(
         &mut self,
+        marker: Marker,
         (user, device): (User, Device),
         request: Request,
         response: Option<TimResponse>,
     ) -> Checked {
         match (request, response) {
-            (Request::History(chat), response) => self.check_history(user, chat, response).await?,
+            (Request::History(chat), None) => self.check_pages(user, chat).await?,
             (Request::List, Some(response)) => {
                 let list = response.conversations.unwrap_or_default();
                 self.check_listings(user, &list)?;
@@ -62,15 +52,36 @@ impl Checker<'_> {
             (Request::Download(target), Some(response)) => {
                 let path = response.attachment.unwrap().path;
                 let found = self.download(device, &path).await;
-                check!(found == [target], "download", "the file holds {found:?}");
+                check!(
+                    found == self.model.messages[&target].file.as_slice(),
+                    "download",
+                    "the file holds {found:?}"
+                );
                 self.driver.paths.push((user, target, path));
+            }
+            (Request::Find(other), Some(TimResponse { account, .. })) => {
+                check!(
+                    account.as_ref() == Some(&self.driver.accounts[other]),
+                    "lookup",
+                    "{account:?}"
+                );
+            }
+            (Request::In(number, RoomRequest::Follow(_)), Some(TimResponse { room, .. })) => {
+                check!(
+                    room.as_ref() == Some(&self.driver.rooms[number]),
+                    "lookup",
+                    "{room:?}"
+                );
+            }
+            (_, Some(response)) => {
+                self.check_selection(marker, user, request, response.messages.unwrap_or_default())?
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn receipts(&self, user: User, chat: Chat) -> BTreeMap<User, i64> {
+    pub(crate) fn receipts(&self, user: User, chat: Chat) -> BTreeMap<User, i64> {
         let receipts = self.model.receipts(user, chat).into_iter();
         receipts
             .map(|(reader, marker)| (reader, self.driver.mids[&marker]))
@@ -120,44 +131,25 @@ impl Checker<'_> {
             );
         }
         let mut details = BTreeMap::from_iter(frames.into_iter().filter_map(|frame| frame.roommap).flatten());
-        for (room, id) in model.rooms.iter().zip(&driver.rooms) {
+        for (number, (room, id)) in model.rooms.iter().zip(&driver.rooms).enumerate() {
             let found = details.remove(id).map(|room| {
                 let managers = room.managers.iter().flatten().map(|manager| driver.user(manager));
+                let is_described = room.topic.is_some() || room.cover.is_some() || room.label.is_some();
                 (
-                    driver.user(room.founder.as_ref().unwrap()),
+                    room.founder.as_ref().map(|founder| driver.user(founder)),
                     BTreeSet::from_iter(managers),
+                    is_described,
                 )
             });
-            let expected = (!room.has_ended).then(|| (room.founder, room.managers.clone()));
-            check!(found == expected, "leaders", "{found:?} instead of {expected:?}");
-        }
-        Ok(())
-    }
-
-    /// The list holds the user's rooms and contacts, with its preference and the read positions that it may see.
-    fn check_listings(&self, user: User, list: &[TimConversation]) -> Checked {
-        let chat_of =
-            |item: &TimConversation| self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());
-        for chat in Chat::all() {
-            let listing = self.model.listing(user, chat);
-            let Some(item) = list.iter().find(|item| chat_of(item) == chat) else {
-                let needs_message = matches!(listing, None | Some(Listing::Contact("none" | "self")));
-                check!(needs_message, "conversation list", "it lacks {chat:?}");
-                continue;
-            };
-            let receipts = self.receipts(user, chat);
-            let peer = chat.peer_of(user).filter(|peer| *peer != user);
-            let positions = [Some(user), peer].map(|reader| receipts.get(&reader?).copied());
-            let expected = (listing, self.model.muted_chats.contains(&(user, chat)), positions);
-            let found = (
-                Some(listing_of(item)),
-                item.muted,
-                [item.read_mid, item.peer_read_mid],
-            );
+            // A private room's details are for its members and invitees.
+            let expected = (!room.has_ended).then(|| match model.listing(user, Chat::Room(number)) {
+                None if number == PRIVATE => (None, BTreeSet::new(), false),
+                _ => (Some(room.founder), room.managers.clone(), true),
+            });
             check!(
                 found == expected,
-                "conversation list",
-                "{chat:?} is {found:?} instead of {expected:?}"
+                "details of a room",
+                "{found:?} instead of {expected:?}"
             );
         }
         Ok(())
@@ -188,109 +180,117 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// A message keeps its ID, its quote and its room, and has its latest text. Only command 98 returns reactions.
-    async fn check_history(&mut self, user: User, chat: Chat, response: Option<TimResponse>) -> Checked {
-        let has_reactions = response.is_some();
-        let found: Vec<_> = match response {
-            Some(response) => response
-                .messages
-                .unwrap_or_default()
-                .into_iter()
-                .map(|item| {
-                    let reactions = item.reactions.into_iter().flatten();
-                    (
-                        item.message,
-                        reactions
-                            .flat_map(|reaction| markers(reaction.text.as_bytes()))
-                            .collect(),
-                    )
-                })
-                .collect(),
-            None => {
-                self.until(|received| !received.pages.is_empty()).await;
-                self.driver
-                    .received
-                    .pages
-                    .drain(..)
-                    .flatten()
-                    .map(|message| (message, BTreeSet::new()))
-                    .collect()
-            }
-        };
-        let (ids, found): (Vec<_>, Vec<_>) = found
+    /// Command 21 returns no reactions.
+    async fn check_pages(&mut self, user: User, chat: Chat) -> Checked {
+        self.until(|received| !received.pages.is_empty()).await;
+        let messages = std::mem::take(&mut self.driver.received.pages)
             .into_iter()
-            .map(|(message, reactions)| {
-                let text = marker_of(&message);
-                let quote = message.extend.and_then(|mut extend| extend.remove(REPLY_TO));
-                let room = message
-                    .room_tid
-                    .map(|room| self.driver.chat(user, None, Some(&room.node)));
-                ((message.id, quote, room), (text, reactions))
-            })
+            .flatten();
+        let items = messages.map(|message| TimHistoryItem {
+            message,
+            ..TimHistoryItem::default()
+        });
+        let expected = self.model.history(user, chat).map(|message| Message {
+            reactions: [].into(),
+            ..message.clone()
+        });
+        self.check_messages(user, items.collect(), Vec::from_iter(expected).iter())
+    }
+
+    /// The other reads of messages return a part of history, and all of that part.
+    fn check_selection(
+        &self,
+        marker: Marker,
+        user: User,
+        request: Request,
+        items: Vec<TimHistoryItem>,
+    ) -> Checked {
+        let history = |chat: Chat| self.model.history(user, chat);
+        match request {
+            Request::History(chat) => self.check_messages(user, items, history(chat)),
+            Request::Newer(chat, after) => {
+                let items = items.into_iter().rev().collect();
+                self.check_messages(user, items, history(chat).filter(|one| one.id > after))
+            }
+            Request::Pins(chat) => self.check_messages(
+                user,
+                items,
+                history(chat).filter(|one| self.model.pins.contains(&one.id)),
+            ),
+            Request::Search(chat) => {
+                let matches = |one: &&Message| text(one.text).contains(&needle(marker).to_lowercase());
+                let expected = Vec::from_iter(self.model.history(user, chat).filter(matches));
+                let chats = items
+                    .iter()
+                    .map(|item| self.driver.chat(user, item.peer.as_deref(), item.room.as_deref()));
+                let chats = Vec::from_iter(chats);
+                self.check_messages(user, items, expected.iter().copied())?;
+                check!(
+                    expected.iter().map(|one| &one.chat).eq(&chats),
+                    "search",
+                    "the conversations are {chats:?}"
+                );
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A message keeps its ID, its quote and its room, and has its latest text.
+    fn check_messages<'m>(
+        &self,
+        user: User,
+        items: Vec<TimHistoryItem>,
+        expected: impl Iterator<Item = &'m Message>,
+    ) -> Checked {
+        let (ids, found): (Vec<_>, Vec<_>) = items
+            .into_iter()
+            .map(
+                |TimHistoryItem {
+                     message, reactions, ..
+                 }| {
+                    let reactions = reactions
+                        .into_iter()
+                        .flatten()
+                        .flat_map(|one| markers(one.text.as_bytes()));
+                    let content = (marker_of(&message), BTreeSet::from_iter(reactions));
+                    let mut extend = message.extend.unwrap_or_default();
+                    let room = message
+                        .room_tid
+                        .map(|room| self.driver.chat(user, None, Some(&room.node)));
+                    (
+                        (
+                            message.id,
+                            extend.remove(REPLY_TO),
+                            room,
+                            extend.contains_key(INCOMPLETE),
+                        ),
+                        content,
+                    )
+                },
+            )
             .unzip();
-        let (expected_ids, expected): (Vec<_>, Vec<_>) = self
-            .model
-            .history(user, chat)
-            .map(|(marker, message)| {
-                let reactions = message.reactions.values().copied().filter(|_| has_reactions);
-                let quote = self
-                    .model
-                    .quoted(marker, chat)
-                    .map(|quoted| self.driver.mids[&quoted].to_string());
+        let (expected_ids, expected): (Vec<_>, Vec<_>) = expected
+            .map(|message| {
+                let quote = message.quote.map(|quoted| self.driver.mids[&quoted].to_string());
                 let room = message
                     .within
                     .map(Chat::Room)
-                    .or(matches!(chat, Chat::Room(_)).then_some(chat));
+                    .or(matches!(message.chat, Chat::Room(_)).then_some(message.chat));
                 (
-                    (Some(marker as i64), quote, room),
-                    (Some(message.text), reactions.collect::<BTreeSet<_>>()),
+                    (Some(message.id as i64), quote, room, message.is_incomplete),
+                    (
+                        Some(message.text),
+                        BTreeSet::from_iter(message.reactions.values().copied()),
+                    ),
                 )
             })
             .unzip();
         check!(found == expected, "history", "{found:?} instead of {expected:?}");
         check!(
             ids == expected_ids,
-            "every copy has the same ID, quote and room",
+            "every copy has the same ID, quote, room and completeness",
             "{ids:?} instead of {expected_ids:?}"
-        );
-        Ok(())
-    }
-
-    /// Order, previews and unread counts follow from the messages that the user can read.
-    fn check_previews(&self, user: User, list: &[TimConversation]) -> Checked {
-        let mut found = Vec::from_iter(list.iter().map(|item| {
-            let chat = self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());
-            (
-                chat,
-                item.preview.as_ref().and_then(marker_of),
-                item.unread as usize,
-            )
-        }));
-        let newest = Chat::all().filter_map(|chat| self.model.history(user, chat).next());
-        let mut newest: Vec<_> = newest.collect();
-        newest.sort_by_key(|(marker, _)| std::cmp::Reverse(*marker));
-        let mut expected: Vec<_> = newest
-            .iter()
-            .map(|(_, message)| {
-                (
-                    message.chat,
-                    Some(message.text),
-                    self.model.unread(user, message.chat),
-                )
-            })
-            .collect();
-        // An open friend request takes the place of the preview.
-        let is_plain = |(chat, ..): &(Chat, _, _)| {
-            !chat
-                .peer_of(user)
-                .is_some_and(|peer| self.model.has_open_request(user, peer))
-        };
-        found.retain(|item| is_plain(item) && (item.1.is_some() || item.2 > 0));
-        expected.retain(is_plain);
-        check!(
-            found == expected,
-            "conversation list",
-            "{found:?} instead of {expected:?}"
         );
         Ok(())
     }

@@ -1,22 +1,28 @@
 //! Short histories that once failed, or that the default seeds need not reach.
 
-use crate::action::Action::{Api, As, Disconnect, Fault, RegisterPush};
-use crate::action::Call::{AddMember, DeleteAccount, DeleteMessage, DeleteRoom, Set, Silence};
+use crate::action::Action::{Api, As, Disconnect, Fault, LogIn, RegisterPush, Remember};
+use crate::action::Call::{
+    AddMember, DeleteAccount, DeleteMessage, DeleteRoom, IssueBot, Post, RemoveBot, Repost, Set, Silence,
+};
 use crate::action::Chat::{Direct, Room};
 use crate::action::Device::{Classic, Modern};
-use crate::action::Fault::{Cut, Heal};
+use crate::action::Fault::{Cut, Heal, Skew};
 use crate::action::Request::{
-    AddFriend, Block, Burn, Edit, In, MarkRead, MuteChat, React, Revoke, Send, Stream, Type,
+    AddFriend, Block, Burn, Clear, Download, Edit, Finish, Forget, Forward, Hide, In, MarkRead, MuteChat,
+    Pin, React, RemoveReaction, Revoke, Send, Start, Stream, Type,
 };
-use crate::action::Role::Admin;
-use crate::action::RoomRequest::{Ban, Configure, Describe, Join, Leave, Mute, Remove, SetManager};
+use crate::action::Role::{Admin, Holder};
+use crate::action::RoomRequest::{
+    Ban, Configure, CreateLink, Describe, Follow, Join, Leave, Mute, Remove, RevokeLinks, SetManager,
+};
 use crate::action::Setting::{Closed, HistoryHidden};
 use crate::action::Text::Short;
-use crate::action::{Action, Step};
+use crate::action::{Action, Policy, Step};
+use crate::generator::STEPS;
 use crate::{Mode, Runner};
 
 /// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
-const HISTORIES: [&[Action]; 8] = [
+const HISTORIES: [&[Action]; 10] = [
     // An offline member gets no reaction to an erased message.
     &[
         Disconnect(2, Modern),
@@ -62,10 +68,31 @@ const HISTORIES: [&[Action]; 8] = [
         Api(Admin, DeleteAccount(0)),
         As(1, Modern, Send(Room(0), None)),
     ],
+    // Pieces follow the members, and a writer that is muted midway stores nothing. A repeat on the other side stores nothing either.
+    &[
+        As(1, Classic, Start(Room(0), 7)),
+        As(0, Modern, In(0, Remove(2))),
+        Api(Admin, AddMember(0, 3)),
+        As(1, Classic, Finish(Room(0))),
+        As(1, Modern, Start(Room(0), 10)),
+        As(0, Classic, In(0, Mute(1, true))),
+        As(1, Modern, Finish(Room(0))),
+        Api(Admin, Post(3, Room(0))),
+        Api(Admin, Repost(3, 11)),
+    ],
+    // A file, a bot's credential and its revocation are used on the other side.
+    &[
+        As(2, Classic, Forward(3, Direct(2, 2))),
+        Api(Admin, IssueBot(2)),
+        Api(Holder(5), Post(2, Room(0))),
+        Api(Admin, RemoveBot(2)),
+        Api(Holder(5), Post(2, Room(0))),
+        As(2, Modern, Download(4)),
+    ],
 ];
 
 /// These begin in the same way, and do not depend on replication.
-const LOCAL_HISTORIES: [&[Action]; 4] = [
+const LOCAL_HISTORIES: [&[Action]; 7] = [
     // A private message needs two members, and its recipient can burn it once, also after leaving.
     &[
         As(1, Classic, Send(Direct(1, 3), Some(0))),
@@ -100,6 +127,35 @@ const LOCAL_HISTORIES: [&[Action]; 4] = [
         As(2, Classic, MuteChat(3, true)),
         As(0, Classic, Send(Room(0), None)),
     ],
+    // Message 7 mentions user 2, and wakes it despite the mute. The next message does not.
+    &[
+        RegisterPush(2),
+        As(2, Classic, MuteChat(3, true)),
+        As(0, Classic, Send(Room(0), None)),
+        As(0, Classic, Send(Room(0), None)),
+        As(0, Classic, Send(Room(0), None)),
+    ],
+    // A leader removes a banned member's reaction once. The repeat stores nothing.
+    &[
+        As(2, Modern, React(3)),
+        As(0, Classic, In(0, Ban(2))),
+        As(0, Classic, RemoveReaction(3, 2)),
+        As(0, Modern, RemoveReaction(3, 2)),
+    ],
+    // A cleared message reaches its user by no path, and a copy of its file outlasts it.
+    &[
+        Disconnect(2, Modern),
+        As(0, Modern, Pin(3, true)),
+        As(1, Modern, Send(Room(0), None)),
+        As(1, Modern, Edit(6)),
+        As(0, Modern, React(3)),
+        As(2, Classic, Download(3)),
+        As(2, Classic, Forward(6, Direct(2, 2))),
+        As(2, Classic, Clear(6)),
+        As(2, Classic, Forward(3, Direct(2, 2))),
+        As(1, Modern, Revoke(6)),
+        As(2, Modern, Download(10)),
+    ],
     // Succession: a manager comes before an older member, and an unmuted member before a muted one.
     &[
         Api(Admin, AddMember(0, 3)),
@@ -111,7 +167,7 @@ const LOCAL_HISTORIES: [&[Action]; 4] = [
 ];
 
 async fn check_histories(mode: Mode, histories: &[&[Action]]) {
-    let runner = Runner::start(mode).await;
+    let runner = Runner::start(mode, Policy::Plain).await;
     let start = [
         Api(Admin, AddMember(0, 1)),
         Api(Admin, AddMember(0, 2)),
@@ -141,6 +197,37 @@ async fn known_histories_hold_across_data_centers() {
     check_histories(Mode::DataCenters, &HISTORIES).await;
 }
 
+/// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.
+#[tokio::test(start_paused = true)]
+async fn revocations_hold_after_a_cut() {
+    let before = [
+        Api(Admin, AddMember(0, 1)),
+        As(0, Modern, In(0, CreateLink)),
+        As(1, Modern, Send(Room(0), None)),
+        Api(Admin, IssueBot(1)),
+        Remember(1),
+        As(1, Modern, React(3)),
+    ];
+    let during = [
+        Fault(Skew(1, 86_400)),
+        Api(Admin, RemoveBot(1)),
+        Api(Holder(4), Post(1, Room(0))),
+        As(1, Classic, Forget),
+        LogIn(5),
+        As(0, Classic, In(0, RevokeLinks)),
+        As(2, Modern, In(0, Follow(2))),
+        As(0, Modern, In(0, Configure(Closed, false))),
+        As(0, Classic, Pin(3, true)),
+        As(0, Modern, Pin(33, true)),
+        As(0, Modern, RemoveReaction(3, 1)),
+        As(1, Classic, Clear(3)),
+        As(1, Modern, Hide(Room(0))),
+    ];
+    let history: Vec<Step> = (1..).zip(before).chain((STEPS / 2 + 1..).zip(during)).collect();
+    let runner = Runner::start(Mode::CutDataCenters, Policy::Plain).await;
+    runner.run(&history).await.unwrap();
+}
+
 /// User 1 is its cluster's only member, and revokes its message around its departure.
 #[tokio::test(start_paused = true)]
 async fn former_members_erasure_reaches_all_clusters() {
@@ -153,7 +240,7 @@ async fn former_members_erasure_reaches_all_clusters() {
         // The edit is refused, and the revocation depends on it.
         &[cut[0], cut[1], ban, edit, Fault(Heal), revoke],
     ];
-    let runner = Runner::start(Mode::Federation).await;
+    let runner = Runner::start(Mode::Federation, Policy::Plain).await;
     for actions in histories {
         let start = [As(1, Modern, Send(Room(0), None)), Fault(Heal)];
         let history: Vec<Step> = (1..).zip(start.iter().chain(actions).copied()).collect();

@@ -1,7 +1,10 @@
 //! The events, notices, transient messages and push notifications that an allowed action causes. A refused one causes none.
 
-use crate::action::{Action, Call, Chat, Marker, OPEN, Request, RoomNumber, RoomRequest, Text, USERS, User};
-use crate::state::{Model, Relation};
+use crate::action::{
+    Action, Call, Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, Text, USERS, User,
+    mentioned,
+};
+use crate::state::{Listing, Model, Relation, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 use tim_wire::structs::{business, operation};
 
@@ -11,6 +14,12 @@ pub(crate) enum Signal {
     Changed(Chat),
     Read(Chat, User, i64),
     Typing(Chat, User),
+    Pins(Chat),
+    /// With the streamed message's writer and ID.
+    Piece(Chat, User, Marker),
+    Discarded(Chat, User, Marker),
+    /// An empty reaction.
+    Unreacted(i64),
     Transient(Marker),
     /// With its `odType`.
     Erased(i8, i64),
@@ -23,7 +32,7 @@ pub(crate) enum Signal {
 impl Signal {
     /// Whether it reaches only the modern device.
     pub(crate) fn is_event(self) -> bool {
-        matches!(self, Self::Changed(_) | Self::Read(..) | Self::Typing(..))
+        !matches!(self, Self::Transient(_) | Self::Erased(..) | Self::Notice(_))
     }
 }
 
@@ -47,6 +56,13 @@ impl Expected {
             Action::Api(_, Call::AddMember(room, user)) => {
                 as_founder(room, RoomRequest::Add(user, Text::Short))
             }
+            Action::Api(_, Call::AcceptFor(room, user)) => {
+                Some((user, Request::In(room, RoomRequest::Accept)))
+            }
+            Action::Api(_, Call::Pipe(user, chat)) if after.policy == Policy::Plain => {
+                expected.add(after.participants(chat), Signal::Piece(chat, user, marker), false);
+                None
+            }
             Action::Api(_, Call::DeleteMessage(target)) => {
                 Some((before.messages[&target].author, Request::Revoke(target)))
             }
@@ -60,7 +76,18 @@ impl Expected {
         };
         if let Some((user, request)) = request {
             expected.of_messages((before, after), (marker, user, request), mids);
-            expected.of_relationships(before, user, request);
+            expected.of_relationships((before, after), user, request);
+        }
+        if let Some((chat, _)) = action.destination() {
+            // A mention passes a mute.
+            let is_audible =
+                |user: &User| !after.muted_chats.contains(&(*user, chat)) || mentioned(marker).contains(user);
+            let others = &after.participants(chat) - &BTreeSet::from([after.messages[&marker].author]);
+            expected.add(
+                (&others & &after.wakeable).into_iter().filter(is_audible),
+                Signal::Wake,
+                true,
+            );
         }
         expected.of_views(before, after, action);
         expected
@@ -86,12 +113,6 @@ impl Expected {
     ) {
         let others = |chat| &after.participants(chat) - &BTreeSet::from([user]);
         match request {
-            Request::Send(chat, _) => {
-                let is_audible = |other: &User| {
-                    after.wakeable.contains(other) && !after.muted_chats.contains(&(*other, chat))
-                };
-                self.add(others(chat).into_iter().filter(is_audible), Signal::Wake, true);
-            }
             Request::Stream(chat, _) => self.add(others(chat), Signal::Transient(marker), true),
             Request::Type(chat) => self.add(others(chat), Signal::Typing(chat, user), true),
             Request::Revoke(target) | Request::Burn(target) => {
@@ -104,6 +125,28 @@ impl Expected {
                 self.add(after.participants(after.sent[&target].0), erased, true);
                 self.add([user], erased, false);
             }
+            Request::RemoveReaction(target, _) if before != after => {
+                let chat = after.sent[&target].0;
+                for member in after.participants(chat) {
+                    self.add(
+                        [member],
+                        Signal::Unreacted(mids[&target]),
+                        !after.has_cleared(member, chat, target),
+                    );
+                }
+            }
+            Request::Pin(target, _) if before != after => {
+                let chat = after.sent[&target].0;
+                self.add(
+                    after.participants(chat),
+                    Signal::Pins(chat),
+                    after.messages.contains_key(&target),
+                );
+            }
+            Request::Clear(target) if before != after => {
+                self.add([user], Signal::Changed(after.sent[&target].0), true)
+            }
+            Request::Hide(chat) => self.add([user], Signal::Changed(chat), !before.is_hidden(user, chat)),
             Request::MarkRead(target) => {
                 let chat = after.sent[&target].0;
                 let read = Signal::Read(chat, user, mids[&after.read[&(user, chat)]]);
@@ -120,7 +163,35 @@ impl Expected {
         }
     }
 
-    fn of_relationships(&mut self, before: &Model, user: User, request: Request) {
+    /// Pieces go to those who would get the message now, unless a hook has yet to see it. Whoever will not get it is notified.
+    pub(crate) fn of_stream(&mut self, before: &Model, after: &Model, (marker, action): (Marker, Action)) {
+        let Some(Stream { id, writer, chat, .. }) = after.stream.or(before.stream) else {
+            return;
+        };
+        let audience = |model: &Model| {
+            let mut users = model.participants(chat);
+            users.retain(|user| model.stream.is_some() && (*user, Device::Modern) != writer);
+            users
+        };
+        let (old, new, has_pieces) = (audience(before), audience(after), after.policy == Policy::Plain);
+        if has_pieces {
+            self.add(old.iter().copied(), Signal::Piece(chat, writer.0, id), false);
+            self.add(&new - &old, Signal::Piece(chat, writer.0, id), true);
+        }
+        if marker != id || !after.sent.contains_key(&id) {
+            for user in &old - &new {
+                // The step may have connected its caller.
+                let is_caller = matches!(action, Action::As(caller, ..) if caller == user);
+                self.add(
+                    [user],
+                    Signal::Discarded(chat, writer.0, id),
+                    has_pieces && !is_caller,
+                );
+            }
+        }
+    }
+
+    fn of_relationships(&mut self, (before, after): (&Model, &Model), user: User, request: Request) {
         match request {
             Request::AddFriend(peer, _) | Request::RemoveFriend(peer) | Request::Block(peer) => {
                 let notice = match (
@@ -145,8 +216,13 @@ impl Expected {
             Request::In(number, request) => {
                 let (room, changed) = (&before.rooms[number], Signal::Changed(Chat::Room(number)));
                 self.add([user], changed, false);
+                let has_joined =
+                    |user| !room.members.contains(&user) && after.rooms[number].members.contains(&user);
                 match request {
-                    RoomRequest::Join(_) if number == OPEN => self.notify(user, [user], business::PASS_ROOM),
+                    _ if has_joined(user) => self.notify(user, [user], business::PASS_ROOM),
+                    // Invitations come and go without a notice.
+                    RoomRequest::Add(target, _) if !has_joined(target) => {}
+                    RoomRequest::Remove(target) if room.invited.contains_key(&target) => {}
                     RoomRequest::Join(_) => self.notify(user, room.leaders(), business::ADD_ROOM),
                     RoomRequest::Add(target, _) if room.applicants.contains(&target) => {
                         self.notify(user, [target], business::PASS_ROOM)
@@ -175,7 +251,11 @@ impl Expected {
                     }
                     Chat::Direct(..) => None,
                 };
-                model.listing(user, chat).map(|listing| (listing, details))
+                let listing = model.listing(user, chat)?;
+                Some((
+                    listing,
+                    details.filter(|_| matches!(listing, Listing::Room { .. })),
+                ))
             };
             let is_concerned = match action {
                 Action::As(_, _, Request::Block(peer)) if peer == user => continue,
@@ -194,13 +274,20 @@ impl Expected {
                 Action::Api(_, Call::DeleteAccount(deleted)) => {
                     chat.peer_of(user).is_none_or(|peer| peer == deleted)
                 }
-                Action::Api(_, Call::ReadMessages(_)) => false,
+                Action::Api(_, Call::ReadMessages(_) | Call::Link(_)) => false,
                 Action::Api(_, call) => call.room().map(Chat::Room) == Some(chat),
                 _ => false,
             };
             let has_changed = view(before) != view(after);
             if is_concerned || has_changed {
-                self.add([user], Signal::Changed(chat), has_changed);
+                // An invitation also ends silently, by a ban or with its room.
+                let is_silent = matches!(view(before), Some((Listing::Invitation { .. }, _)))
+                    && matches!(
+                        action,
+                        Action::As(_, _, Request::In(_, RoomRequest::Ban(_) | RoomRequest::Dissolve))
+                            | Action::Api(_, Call::DeleteRoom(_) | Call::DeleteAccount(_))
+                    );
+                self.add([user], Signal::Changed(chat), has_changed && !is_silent);
             }
         }
     }

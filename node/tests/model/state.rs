@@ -1,6 +1,8 @@
 //! The model's state, and who may see what in it.
 
-use crate::action::{Chat, Marker, OPEN, PRIVATE, RoomNumber, Setting, USERS, User};
+use crate::action::{
+    Chat, Device, Marker, OPEN, PRIVATE, Policy, RoomNumber, Setting, USERS, User, mentioned,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one side has done about the other.
@@ -27,12 +29,16 @@ pub(crate) struct Room {
     pub(crate) managers: BTreeSet<User>,
     pub(crate) members: BTreeSet<User>,
     pub(crate) applicants: BTreeSet<User>,
+    /// The invited users, with their inviters.
+    pub(crate) invited: BTreeMap<User, User>,
+    /// How often the room's links were revoked.
+    pub(crate) revocations: usize,
     pub(crate) banned: BTreeSet<User>,
     /// The users that have blocked the room.
     pub(crate) blockers: BTreeSet<User>,
     pub(crate) muted: [Switch; USERS],
     /// By [`Setting`].
-    pub(crate) settings: [Switch; 2],
+    pub(crate) settings: [Switch; 3],
     /// The field that holds a large description.
     pub(crate) described: Option<bool>,
     pub(crate) has_ended: bool,
@@ -52,20 +58,28 @@ impl Room {
         self.managers.iter().copied().chain([self.founder]).collect()
     }
 
+    pub(crate) fn is_led_by(&self, user: User) -> bool {
+        self.members.contains(&user) && self.rank(user) > 0
+    }
+
     pub(crate) fn may_speak(&self, user: User) -> bool {
-        self.members.contains(&user) && !self.is(Setting::Closed) && self.muted[user] == Switch::Off
+        let is_silenced =
+            self.muted[user] != Switch::Off || (self.is(Setting::Announcement) && self.rank(user) == 0);
+        self.members.contains(&user) && !self.is(Setting::Closed) && !is_silenced
     }
 
     pub(crate) fn part(&mut self, user: User) {
         for set in [&mut self.members, &mut self.managers, &mut self.applicants] {
             set.remove(&user);
         }
+        self.invited.remove(&user);
     }
 }
 
 /// A message that has not been erased.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Message {
+    pub(crate) id: Marker,
     pub(crate) chat: Chat,
     pub(crate) within: Option<RoomNumber>,
     pub(crate) author: User,
@@ -74,6 +88,10 @@ pub(crate) struct Message {
     /// Its own text, or that of its latest edit.
     pub(crate) text: Marker,
     pub(crate) reactions: BTreeMap<User, Marker>,
+    pub(crate) quote: Option<Marker>,
+    /// The text in its file.
+    pub(crate) file: Option<Marker>,
+    pub(crate) is_incomplete: bool,
 }
 
 impl Message {
@@ -89,21 +107,50 @@ pub(crate) struct Stored {
     pub(crate) recipients: BTreeSet<User>,
 }
 
+/// A streamed message that has not ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stream {
+    pub(crate) id: Marker,
+    pub(crate) writer: (User, Device),
+    pub(crate) chat: Chat,
+    pub(crate) quote: Option<Marker>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Link {
+    pub(crate) room: RoomNumber,
+    pub(crate) creator: User,
+    /// The room's count when the link was created.
+    pub(crate) revocations: usize,
+}
+
+/// The credential of a user's bot or laptop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Credential {
+    pub(crate) user: User,
+    pub(crate) is_bot: bool,
+    pub(crate) is_valid: bool,
+}
+
 /// An item of a user's conversation list, apart from its messages and read positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Listing<'a> {
     Contact(&'a str),
+    Invitation {
+        inviter: Option<User>,
+    },
     Room {
         members: usize,
         is_leader: bool,
         is_muted: bool,
         /// By [`Setting`].
-        settings: [bool; 2],
+        settings: [bool; 3],
     },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Model {
+    pub(crate) policy: Policy,
     /// What the first index has done about the second.
     pub(crate) relations: [[Relation; USERS]; USERS],
     pub(crate) rooms: [Room; 2],
@@ -111,7 +158,20 @@ pub(crate) struct Model {
     /// The conversation of each message, erased or not, and the room that it was private within.
     pub(crate) sent: BTreeMap<Marker, (Chat, Option<RoomNumber>)>,
     pub(crate) texts: BTreeMap<Marker, Stored>,
+    /// The messages that were posted to the admin API, with their authors.
+    pub(crate) posted: BTreeMap<Marker, User>,
+    /// Histories have one at a time.
+    pub(crate) stream: Option<Stream>,
+    pub(crate) pins: BTreeSet<Marker>,
     pub(crate) read: BTreeMap<(User, Chat), Marker>,
+    /// The newest message that a user has cleared.
+    pub(crate) cleared: BTreeMap<(User, Chat), Marker>,
+    /// The step at which a user last hid a conversation.
+    pub(crate) hidden: BTreeMap<(User, Chat), Marker>,
+    /// The step of a user's latest invitation to a room, or of the latest friend request to or from it.
+    pub(crate) asked: BTreeMap<(User, Chat), Marker>,
+    pub(crate) links: BTreeMap<Marker, Link>,
+    pub(crate) credentials: BTreeMap<Marker, Credential>,
     /// The users that have registered for push notifications.
     pub(crate) wakeable: BTreeSet<User>,
     pub(crate) muted_chats: BTreeSet<(User, Chat)>,
@@ -121,13 +181,14 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(policy: Policy) -> Self {
         let rooms = [PRIVATE, OPEN].map(|founder| Room {
             founder,
             members: [founder].into(),
             ..Room::default()
         });
         Self {
+            policy,
             rooms,
             ..Self::default()
         }
@@ -156,21 +217,32 @@ impl Model {
         }
     }
 
+    pub(crate) fn has_cleared(&self, user: User, chat: Chat, message: Marker) -> bool {
+        self.cleared.get(&(user, chat)) >= Some(&message)
+    }
+
     /// Whether a message is in a user's history.
     pub(crate) fn can_read(&self, user: User, message: &Message) -> bool {
+        self.has_access(user, message) && !self.has_cleared(user, message.chat, message.id)
+    }
+
+    /// Whether a message is in a user's history, or would be if the user had not cleared it.
+    pub(crate) fn has_access(&self, user: User, message: &Message) -> bool {
         let is_hidden =
             matches!(message.chat, Chat::Room(room) if self.rooms[room].is(Setting::HistoryHidden));
         self.participants(message.chat).contains(&user) && (!is_hidden || message.witnesses.contains(&user))
     }
 
-    /// Returns the messages that a user can read in a conversation, newest first.
-    pub(crate) fn history(&self, user: User, chat: Chat) -> impl Iterator<Item = (Marker, &Message)> {
-        let messages = self
-            .messages
-            .iter()
-            .rev()
-            .map(|(marker, message)| (*marker, message));
-        messages.filter(move |(_, message)| message.chat == chat && self.can_read(user, message))
+    /// Returns the messages that a user can read in one conversation or in all, newest first.
+    pub(crate) fn history(
+        &self,
+        user: User,
+        chat: impl Into<Option<Chat>>,
+    ) -> impl Iterator<Item = &Message> {
+        let (chat, messages) = (chat.into(), self.messages.values().rev());
+        messages.filter(move |message| {
+            chat.is_none_or(|chat| chat == message.chat) && self.can_read(user, message)
+        })
     }
 
     /// The rule of visibility: a text that still exists may reach its recipients, and those whose history holds it.
@@ -183,12 +255,28 @@ impl Model {
             || self.messages.values().any(holds)
     }
 
-    /// Counts the messages from others since the user joined, last wrote or last read.
-    pub(crate) fn unread(&self, user: User, chat: Chat) -> usize {
+    /// Counts the messages from others since the user joined, last wrote or last read, and those of them that mention it.
+    pub(crate) fn unread(&self, user: User, chat: Chat) -> (usize, usize) {
         let since = self.read.get(&(user, chat)).max(self.joined.get(&(user, chat)));
-        let is_unread =
-            |(marker, message): &(Marker, &Message)| message.author != user && Some(marker) > since;
-        self.history(user, chat).take_while(is_unread).count()
+        let is_unread = |message: &&Message| message.author != user && Some(&message.id) > since;
+        let unread = Vec::from_iter(self.history(user, chat).take_while(is_unread));
+        let mentions = unread
+            .iter()
+            .filter(|message| mentioned(message.id).contains(&user));
+        (unread.len(), mentions.count())
+    }
+
+    /// A hidden conversation stays out of the list until it has a newer message, request, invitation or membership.
+    pub(crate) fn is_hidden(&self, user: User, chat: Chat) -> bool {
+        let is_asking = chat
+            .peer_of(user)
+            .is_none_or(|peer| self.has_open_request(user, peer));
+        let news = [
+            self.history(user, chat).next().map(|message| &message.id),
+            self.asked.get(&(user, chat)).filter(|_| is_asking),
+            self.joined.get(&(user, chat)),
+        ];
+        self.hidden.get(&(user, chat)) > news.into_iter().flatten().max()
     }
 
     /// Returns the message that a message in `chat` quotes. It may be erased or hidden.
@@ -219,6 +307,10 @@ impl Model {
     pub(crate) fn listing(&self, user: User, chat: Chat) -> Option<Listing<'static>> {
         if let Chat::Room(room) = chat {
             let room = &self.rooms[room];
+            if let Some(inviter) = room.invited.get(&user) {
+                let inviter = (!self.deleted.contains(inviter)).then_some(*inviter);
+                return Some(Listing::Invitation { inviter });
+            }
             return room.members.contains(&user).then(|| Listing::Room {
                 members: room.members.len(),
                 is_leader: room.rank(user) > 0,

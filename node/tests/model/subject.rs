@@ -1,6 +1,7 @@
 //! The real nodes that histories run on.
 
-use crate::action::Role;
+use crate::action::{CLUSTERS, Policy, Role};
+use crate::hook;
 use crate::support::administered::make_token;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
@@ -8,12 +9,11 @@ use crate::support::federation::Federation;
 use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, http};
 use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use tim_test_support::push::PushReceiver;
-
-/// The number of federated clusters.
-pub(crate) const CLUSTERS: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Topology {
@@ -34,18 +34,18 @@ pub(crate) struct Site {
 }
 
 pub(crate) struct Subject {
+    pub(crate) policy: Policy,
     pub(crate) sites: Vec<Site>,
     pub(crate) webhooks: Receiver,
     pub(crate) push: PushReceiver,
     pub(crate) deployment: Option<Deployment>,
     pub(crate) federation: Option<Federation>,
-    /// By [`Role`].
-    tokens: [String; 3],
+    tokens: BTreeMap<Role, String>,
     _cluster: Option<TestCluster>,
 }
 
 impl Subject {
-    pub(crate) async fn start(topology: Topology) -> Self {
+    pub(crate) async fn start(topology: Topology, policy: Policy) -> Self {
         let (nodes, databases, count) = match topology {
             Topology::Cluster => (2, &["d0", "d1"][..], 1),
             Topology::DataCenters => (1, &["d0"][..], 2),
@@ -61,14 +61,11 @@ impl Subject {
         let push = PushReceiver::start().await.unwrap();
         let providers = push.config();
         let (web_push, _) = providers.split_once("[push.apns]").unwrap();
-        for cluster in clusters.iter_mut().filter(|_| topology != Topology::Federation) {
+        for cluster in &mut clusters {
             let secret = cluster.directory.path().join("storage.key");
-            cluster.extra = format!(
-                "[accounts.deletion]\nsettle_seconds = 1\n[sessions]\nper_account_max = 10\n[webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\n\
-                 include_content = true\nevents = [\"message.sent\", \"message.edited\", \"message.reacted\", \"message.deleted\"]\n\
-                 [push]\ndelay_millis = 50\ninterval_seconds = 1\n{web_push}",
-                webhooks.port
-            );
+            if topology != Topology::Federation {
+                cluster.extra = configuration(policy, webhooks.port, &secret).await + web_push;
+            }
             cluster.extra.extend(
                 tokens
                     .iter()
@@ -97,13 +94,15 @@ impl Subject {
             deployment.run_all().await;
             sites.extend([site(&deployment[EAST], 0).await, site(&deployment[WEST], 0).await]);
         }
+        let roles = [Role::Read, Role::Operate, Role::Admin].into_iter();
         Self {
+            policy,
             sites,
             webhooks,
             push,
             deployment,
             federation,
-            tokens: tokens.map(|(token, _)| token),
+            tokens: roles.zip(tokens.map(|(token, _)| token)).collect(),
             _cluster: cluster,
         }
     }
@@ -116,23 +115,24 @@ impl Subject {
         }
     }
 
-    /// Returns the status and the body of the admin API's response.
+    pub(crate) fn token(&self, role: Role) -> &str {
+        &self.tokens[&role]
+    }
+
+    /// Returns the status and the body of the admin API's response. A string is sent as it is.
     pub(crate) async fn call(
         &self,
         site: usize,
-        role: Role,
+        token: &str,
         (method, path): (&str, &str),
         body: Value,
     ) -> (u16, Value) {
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
+        let body = match body {
+            Value::Null => String::new(),
+            Value::String(text) => text,
+            _ => body.to_string(),
         };
-        let (bearer, path) = (
-            format!("Bearer {}", self.tokens[role as usize]),
-            format!("/api/v1{path}"),
-        );
+        let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
         let (port, headers) = (self.sites[site].admin_port, [("Authorization", bearer.as_str())]);
         let (status, body) = http::request_with(port, (method, &path), &headers, body.as_bytes())
             .await
@@ -141,8 +141,26 @@ impl Subject {
     }
 
     pub(crate) async fn get(&self, site: usize, path: &str) -> (u16, Value) {
-        self.call(site, Role::Admin, ("GET", path), Value::Null).await
+        self.call(site, self.token(Role::Admin), ("GET", path), Value::Null)
+            .await
     }
+}
+
+async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
+    let strict = match policy {
+        Policy::Plain => String::new(),
+        Policy::Strict => format!(
+            "[rooms]\ninvitations_need_consent = true\n[send_hook]\nurl = \"http://127.0.0.1:{}/\"\nsecret_file = {secret:?}\n",
+            hook::start().await
+        ),
+    };
+    format!(
+        "[accounts.deletion]\nsettle_seconds = 1\n[sessions]\nper_account_max = 10\n[search]\nrequests_per_minute = 0\n\
+         [streamed_messages]\nidle_timeout_seconds = 600\n{strict}\
+         [webhooks]\nurl = \"http://127.0.0.1:{webhooks}/hook\"\nsecret_file = {secret:?}\ninclude_content = true\n\
+         events = [\"message.sent\", \"message.edited\", \"message.reacted\", \"message.deleted\"]\n\
+         [push]\ndelay_millis = 50\ninterval_seconds = 1\n"
+    )
 }
 
 async fn site(cluster: &TestCluster, node: usize) -> Site {
