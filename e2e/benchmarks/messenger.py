@@ -1,4 +1,4 @@
-"""The conversation list's latency, the memory of file transfers, and the rows that a room message writes."""
+"""The latency of the conversation list and of search, the memory of file transfers, and the rows that a room message writes."""
 
 import argparse
 import json
@@ -8,6 +8,7 @@ import re
 import sqlite3
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +19,7 @@ from .client import MESSAGE, REQUEST, Session, connect, frame, register
 from .databases import Sqlite
 from .node import Site, fresh_site
 from .repartition import row
-from .support import Figures
+from .support import Figures, spread
 
 ADD_FRIEND, FRIENDS, NEW_ROOM, ADD_MEMBER = 4, 5, 8, 12
 PAGE = 50
@@ -28,6 +29,11 @@ THREADS = 16
 TEXT = "A chat message of a typical length, which is about eighty characters or less."
 ROOM_MESSAGES = 100
 MEGABYTE = 10**6
+SEARCH_RUNS = 3
+SEND_WINDOW = 200
+# Only the oldest message has it, so that finding it takes a whole scan.
+RARE_TEXT = "明天一起吃饭"
+OTHERS_LOAD = "direct --pairs 8 --rate 1000"
 # Marks everything as delivered to the account with the longest list, so that its login has no backlog.
 DELIVER_ALL = """
 INSERT INTO tim_member (slot, conversation, account, class, position, version)
@@ -213,6 +219,74 @@ def room_writes(options: argparse.Namespace, site: Site) -> None:
             row(f"Rows written per message, room of {size:,} with one member online", result, "independent of size")
 
 
+def fill_rooms(session: Session, rooms: int, messages: int) -> None:
+    """Writes to the rooms in turn, so that a search has to merge them."""
+    ids = [session.request(rtype=NEW_ROOM, node="topic", reqInt=1)["n"] for _ in range(rooms)]
+    window = min(SEND_WINDOW, math.ceil(messages / rooms))
+    session.send({"msType": 3, "roomTid": {"node": ids[0]}, "dataString": RARE_TEXT})
+    for turn, sent in enumerate(range(1, messages, window)):
+        message = {"msType": 3, "roomTid": {"node": ids[turn % rooms]}, "dataString": TEXT}
+        session.send(message, min(window, messages - sent))
+
+
+def whole_scan(session: Session) -> list[float]:
+    """Finds the oldest message, and returns the milliseconds of each request."""
+    page: Figures = {"token": "", "more": True}
+    times, found = [], []
+    while page["more"]:
+        started = time.perf_counter()
+        page = session.call("search", text=RARE_TEXT[2:], token=page["token"])
+        times.append(1000 * (time.perf_counter() - started))
+        found += [item["message"]["dataString"] for item in page.get("messages", [])]
+    if found != [RARE_TEXT]:
+        sys.exit(f"unexpected search results: {found[:10]}")
+    return times
+
+
+def full_page(session: Session) -> float:
+    started = time.perf_counter()
+    if len(session.call("search", text="TYPICAL", limit=PAGE)["messages"]) != PAGE:
+        sys.exit("the first page of a frequent word is not full")
+    return 1000 * (time.perf_counter() - started)
+
+
+def delivery_p99(site: Site, pid: int, searching: Session | None) -> float:
+    """Runs other accounts' load, while a session searches without pause if one is given."""
+    is_over, load = threading.Event(), f"{OTHERS_LOAD} --duration {site.options.search_duration}"
+
+    def scan() -> None:
+        while searching and not is_over.is_set():
+            whole_scan(searching)
+
+    with ThreadPoolExecutor(1) as pool:
+        scans = pool.submit(scan)
+        try:
+            return float(site.load(pid, load)["delivery"]["p99Milliseconds"])
+        finally:
+            is_over.set()
+            scans.result()
+
+
+def search(options: argparse.Namespace, site: Site, pid: int) -> None:
+    port, runs = site.ports["client"], range(SEARCH_RUNS)
+    for rooms in options.search_rooms:
+        name = f"searcher-{rooms}"
+        title = f"{site.database.title}, {options.search_messages:,} messages in {rooms:,} conversations"
+        register(port, name)
+        with closing(Session(port, name)) as session:
+            session.catch_up()
+            fill_rooms(session, rooms, options.search_messages)
+            if not isinstance(site.database, Sqlite):
+                site.database.sql("VACUUM ANALYZE")
+            frequent, scans = [full_page(session) for _ in runs], [whole_scan(session) for _ in runs]
+            row(f"{title}: first page of a frequent word, ms", spread(frequent), "under 1,000")
+            row(f"{title}: first page of a rare word, ms", spread([times[0] for times in scans]), "under 1,000")
+            row(f"{title}: whole scan in {len(scans[-1])} requests, ms", spread([sum(times) for times in scans]))
+            pairs = [(delivery_p99(site, pid, None), delivery_p99(site, pid, session)) for _ in runs]
+            result = f"{spread([idle for idle, _ in pairs])} / {spread([busy for _, busy in pairs])}"
+            row(f"{title}: others' delivery p99 without / with a search, ms", result, "less than doubled")
+
+
 def megabytes(pid: int, field: str) -> float:
     status = Path(f"/proc/{pid}/status").read_text()
     return int(re.findall(rf"{field}:\s+(\d+) kB", status)[0]) * 1024 / MEGABYTE
@@ -273,6 +347,12 @@ def messenger(options: argparse.Namespace, root: Path) -> None:
     if "rooms" in options.workloads:
         with fresh_site(options, root, "sqlite") as site, serving(options, site):
             room_writes(options, site)
+    for engine in options.databases if "search" in options.workloads else []:
+        with (
+            fresh_site(options, root, engine, "search.requests_per_minute = 0\n") as site,
+            serving(options, site) as pid,
+        ):
+            search(options, site, pid)
     size = options.megabytes * MEGABYTE
     for title, keys in attachment_stores(options, root) if "files" in options.workloads else []:
         keys |= {"file_bytes_max": size, "quota_bytes": 2 * size}

@@ -1,14 +1,17 @@
-//! An account's conversation list: its order, its paging and its unread counts.
+//! An account's conversation list: its order, its paging, its unread counts and its search.
 //!
 //! The server keeps no state about a client's copy of the list. The client's [`Token`] holds a fingerprint of each conversation
 //! that it has, and a page is the top of those that the token does not cover. Paging and syncing are therefore the same request,
 //! and a conversation that moves between two requests cannot be skipped.
 
 mod scan;
+pub mod search;
 mod token;
+mod visibility;
 
-pub use scan::{LoggedEvent, MAX_UNREAD, Scan};
+pub use scan::{LoggedEvent, MAX_UNREAD, Mentions, Scan};
 pub use token::{BadToken, Changes, MAX_CONVERSATIONS, Token};
+pub use visibility::{HistoryRange, Visibility};
 
 use crate::conversation::{Relation, Relations, Side, Standing};
 use crate::id::{AccountId, Seq, Version};

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
+use tim_core::inbox::HistoryRange;
 use tim_core::placement;
 use tim_node_runtime::databases::Waiting;
 use tim_wire::extension::TimHistoryItem;
@@ -29,8 +30,7 @@ pub enum Of {
 /// Which part of a history.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked {
-    newest: Option<Mid>,
-    not_after_ns: Option<i64>,
+    range: HistoryRange,
     limit: u32,
 }
 
@@ -39,20 +39,21 @@ impl Asked {
     pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
         let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Mid);
         Self {
-            newest,
-            not_after_ns: not_after_ns.filter(|time| *time > 0 && newest.is_none()),
+            range: HistoryRange::Back {
+                up_to: newest,
+                not_after_ns: not_after_ns.filter(|time| *time > 0 && newest.is_none()),
+            },
             limit: u32::try_from(limit.max(0))
                 .unwrap_or(PAGE_MESSAGES_MAX)
                 .min(PAGE_MESSAGES_MAX),
         }
     }
 
-    pub(crate) fn up_to(newest: Option<Mid>, limit: u32) -> Self {
-        Self {
-            newest,
-            not_after_ns: None,
-            limit,
-        }
+    /// Asks for the messages after `mid` instead, oldest first.
+    #[must_use]
+    pub fn after(self, mid: Mid) -> Self {
+        let range = HistoryRange::After(mid);
+        Self { range, ..self }
     }
 }
 
@@ -62,7 +63,7 @@ fn is_listed(entry: &Entry, account: &AccountId) -> bool {
 }
 
 impl Service {
-    /// Returns a page of messages with their latest content, newest first.
+    /// Returns a page of messages with their latest content.
     #[crate::boxed]
     pub async fn history(
         &self,
@@ -80,28 +81,23 @@ impl Service {
             Of::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
             Of::AnyRoom(_) => Visibility::all(),
         };
-        let entries = self.history_page(&conversation, &visibility, asked).await?;
+        let page = self.history_page(&conversation, &visibility, asked.range, asked.limit);
+        let (entries, _) = page.await?;
         self.annotate(&conversation, viewer, &entries, with_reactions)
             .await
     }
 
-    /// Returns the stored messages of a page, without their edits.
+    /// Returns the stored messages of a page without their edits, and whether a limit has ended it.
     pub(crate) async fn history_page(
         &self,
         conversation: &ConversationId,
         visibility: &Visibility,
-        asked: Asked,
-    ) -> Result<Vec<Entry>, Error> {
-        let (databases, windows) = (&self.runtime.databases, visibility.windows());
-        Ok(databases
-            .history_within(
-                conversation,
-                asked.newest,
-                asked.not_after_ns,
-                asked.limit,
-                windows,
-            )
-            .await?)
+        range: HistoryRange,
+        limit: u32,
+    ) -> Result<(Vec<Entry>, bool), Error> {
+        let databases = &self.runtime.databases;
+        let page = databases.visible_history(conversation, visibility, range, limit, usize::MAX);
+        Ok(page.await?)
     }
 
     /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and reactions are skipped.

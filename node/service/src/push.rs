@@ -8,6 +8,7 @@ mod health;
 mod obsolete;
 mod positions;
 mod sender;
+mod silence;
 
 use health::Health;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,11 +4,13 @@
 //! where it stands in long runs.
 
 mod events;
+mod forward;
 mod search;
 mod walk;
 
-use tim_core::conversation::{Entry, Windows};
+use tim_core::conversation::{Entry, Replica, Windows};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
+use tim_core::inbox::Visibility;
 use tim_core::placement;
 
 use crate::admit::BY_CONVERSATION;
@@ -97,10 +99,31 @@ impl Database {
         query: HistoryQuery,
         windows: Option<&Windows>,
     ) -> Result<Vec<Entry>, StoreError> {
+        let visibility = Visibility::within(windows.cloned());
+        Ok(self.visible_history(query, &visibility, None).await?.0)
+    }
+
+    /// [`Self::history`] with only the visible messages, and whether a limit has ended the page. With `after`, it returns the
+    /// messages that follow it, oldest first, and ignores the query's `up_to` and `not_after_ns`.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn visible_history(
+        &self,
+        query: HistoryQuery,
+        visibility: &Visibility,
+        after: Option<Mid>,
+    ) -> Result<(Vec<Entry>, bool), StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
-                let entries = transaction.history(query, windows).await?;
-                Ok((transaction, entries))
+                transaction
+                    .admit_one(&query.conversation.0, query.epoch, Access::Read)
+                    .await?;
+                let page = match after {
+                    Some(after) => transaction.history_after(query, visibility, after).await?,
+                    None => transaction.history(query, visibility).await?,
+                };
+                Ok((transaction, page))
             })
         })
         .await
@@ -109,18 +132,20 @@ impl Database {
 
 impl Transaction {
     async fn history(
-        &mut self,
+        &self,
         query: HistoryQuery,
-        windows: Option<&Windows>,
-    ) -> Result<Vec<Entry>, StoreError> {
-        self.admit_one(&query.conversation.0, query.epoch, Access::Read)
-            .await?;
+        visibility: &Visibility,
+    ) -> Result<(Vec<Entry>, bool), StoreError> {
         let limit = query.limit.min(MAX_ENTRIES) as usize;
-        let (head, base) = self.head_and_base(&query.conversation).await?;
+        let (head, replica) = self.head_and_replica(&query.conversation).await?;
+        let base = replica.as_ref().map(|replica| replica.base);
         let (mut entries, mut bytes) = (Vec::new(), 0);
         let mut up_to = events::newest_mid(&query);
-        let filter = match base.zip(windows) {
-            Some((base, windows)) => self.window_filter(&query.conversation, base, windows).await?,
+        let filter = match &replica {
+            Some(replica) => {
+                self.event_filter(&query.conversation, replica, visibility)
+                    .await?
+            }
             None => events::Filter::default(),
         };
         while base.is_some() && up_to >= Mid::FIRST_EVENT && entries.len() < limit {
@@ -133,11 +158,12 @@ impl Transaction {
             entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
             bytes += page.bytes;
             if page.is_full || entries.len() == limit {
-                return Ok(entries);
+                return Ok((entries, true));
             }
         }
         let mut walk = Walk::back_from(self.newest_place(&query, base.unwrap_or(head)).await?);
-        if let Some(windows) = windows {
+        walk.stop_at(visibility.cleared.last_seq());
+        if let Some(windows) = &visibility.windows {
             walk.restrict_to(windows);
         }
         while entries.len() < limit
@@ -159,18 +185,22 @@ impl Transaction {
             entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
             bytes += page.bytes;
             if page.is_full {
-                break;
+                return Ok((entries, true));
             }
             if entries.len() < limit && walk.is_long() {
                 let quiet = self.quiet_runs(&query.conversation, None).await?;
                 walk.know(quiet, self.trimmed_up_to(&query.conversation).await?);
             }
         }
-        Ok(entries)
+        let is_cut = entries.len() == limit;
+        Ok((entries, is_cut))
     }
 
-    /// Returns a conversation's newest entry and, if it is replicated, its last entry from before replication.
-    async fn head_and_base(&self, conversation: &ConversationId) -> Result<(Seq, Option<Seq>), StoreError> {
+    /// Returns a conversation's newest entry and, if it is replicated, its replica.
+    async fn head_and_replica(
+        &self,
+        conversation: &ConversationId,
+    ) -> Result<(Seq, Option<Replica>), StoreError> {
         let text = "SELECT head, relations FROM tim_conversation WHERE slot = ? AND conversation = ?";
         let values = self.conversation_key(conversation);
         let rows = self
@@ -186,7 +216,7 @@ impl Transaction {
         }
         let key = self.database.keys().conversation(conversation);
         let stored = self.replica_of(placement::slot(&conversation.0), &key).await?;
-        Ok((head, stored.map(|stored| stored.replica.base)))
+        Ok((head, stored.map(|stored| stored.replica)))
     }
 
     /// The newest place up to `head` that is asked for; 0 where there is none.

@@ -5,7 +5,7 @@
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{
-    ConversationState, Entry, MemberCursor, Relations, SettledNotices, Windows, newcomers_cursor,
+    ConversationState, Entry, MemberCursor, Prefix, Relations, SettledNotices, Windows, newcomers_cursor,
     starting_cursor,
 };
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
@@ -61,6 +61,8 @@ pub struct Position {
     pub windows: Option<Windows>,
     /// In a direct conversation, the last entry that was meant for an earlier owner of the account's ID; 0 for none.
     pub hidden_until: Seq,
+    /// The messages that the account has cleared, if any. Only [`Database::reading_positions`] sets it.
+    pub cleared: Option<Box<Prefix>>,
 }
 
 impl Position {
@@ -141,9 +143,28 @@ impl Database {
     /// # Errors
     /// Any of the database.
     pub async fn positions(&self, queries: &[PositionQuery]) -> Result<Vec<Admitted<Position>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
+        self.load_positions(queries, false).await
+    }
+
+    /// [`Self::positions`] with [`Position::cleared`], for a caller that goes on to read entries.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn reading_positions(
+        &self,
+        queries: &[PositionQuery],
+    ) -> Result<Vec<Admitted<Position>>, StoreError> {
+        self.load_positions(queries, true).await
+    }
+
+    async fn load_positions(
+        &self,
+        queries: &[PositionQuery],
+        with_cleared: bool,
+    ) -> Result<Vec<Admitted<Position>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
-                let positions = transaction.positions(queries).await?;
+                let positions = transaction.positions(queries, with_cleared).await?;
                 Ok((transaction, positions))
             })
         })
@@ -227,7 +248,11 @@ impl Transaction {
         Ok(self.page(&query.conversation, piece, allowance).await?.entries)
     }
 
-    async fn positions(&mut self, queries: &[PositionQuery]) -> Result<Vec<Admitted<Position>>, StoreError> {
+    async fn positions(
+        &mut self,
+        queries: &[PositionQuery],
+        with_cleared: bool,
+    ) -> Result<Vec<Admitted<Position>>, StoreError> {
         let wanted: Vec<_> = queries
             .iter()
             .map(|query| Wanted {
@@ -239,9 +264,8 @@ impl Transaction {
                 ],
             })
             .collect();
-        let (rows, mut positions) = self
-            .admit_each::<Position, 2>(&wanted, Self::position_query)
-            .await?;
+        let query = |transaction: &Self, keys| transaction.position_query(keys, with_cleared);
+        let (rows, mut positions) = self.admit_each::<Position, 2>(&wanted, query).await?;
         for row in rows {
             let error = |error| self.database.error(error);
             let place = read::place(&row, 0).map_err(error)?;
@@ -256,6 +280,15 @@ impl Transaction {
                 position.head = windows.last_shown(position.head);
                 position.windows = Some(windows);
             }
+            if with_cleared && let Some(sealed) = row.try_get_by_index::<Option<Vec<u8>>>(7).map_err(error)? {
+                let [conversation, account] = &wanted[place].keys;
+                let cleared = self
+                    .database
+                    .member_state(conversation, account, sealed)?
+                    .1
+                    .cleared;
+                position.cleared = (cleared != Prefix::default()).then(|| Box::new(cleared));
+            }
             if row.try_get_by_index::<Option<i16>>(2).map_err(error)?.is_some() {
                 position.cursors.push(MemberCursor {
                     account: queries[place].account.clone(),
@@ -267,8 +300,16 @@ impl Transaction {
         Ok(positions)
     }
 
-    fn position_query(&self, keys: KeyRows) -> Option<Query> {
+    fn position_query(&self, keys: KeyRows, with_cleared: bool) -> Option<Query> {
         let engine = self.engine();
+        let (state, state_join) = match with_cleared {
+            true => (
+                ", s.sealed AS member_state",
+                " LEFT JOIN tim_member_state s \
+                 ON s.slot = c.slot AND s.conversation = c.conversation AND s.account = k.account",
+            ),
+            false => ("", ""),
+        };
         let columns = [
             KeyColumn::Number("place"),
             KeyColumn::Number("slot"),
@@ -277,12 +318,12 @@ impl Transaction {
         ];
         Query::over(keys, summary("SELECT", "tim_conversation"), || {
             format!(
-                "SELECT k.place, c.head, m.class, m.position, c.relations, r.standing, r.sealed FROM {keys} \
+                "SELECT k.place, c.head, m.class, m.position, c.relations, r.standing, r.sealed{state} FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
                  LEFT JOIN tim_member m \
                  ON m.slot = c.slot AND m.conversation = c.conversation AND m.account = k.account \
                  LEFT JOIN tim_room_member r \
-                 ON r.slot = c.slot AND r.conversation = c.conversation AND r.account = k.account",
+                 ON r.slot = c.slot AND r.conversation = c.conversation AND r.account = k.account{state_join}",
                 keys = key_rows(engine, &columns),
                 join = join(engine),
             )

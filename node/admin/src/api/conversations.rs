@@ -1,4 +1,4 @@
-//! An account's conversation list, read positions and preferences.
+//! An account's conversation list, its search, its read positions and its preferences.
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
@@ -11,7 +11,7 @@ use axum::routing::{get, patch, post};
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_core::id::Mid;
+use tim_core::id::{AccountId, Mid};
 use tim_node_service::messenger::{Chat, conversations, receipts};
 use tim_wire::extension::{TimConversation, TimHistoryItem};
 use utoipa::{IntoParams, ToSchema};
@@ -59,6 +59,12 @@ pub(super) struct Conversation {
     preview: Option<Message>,
     /// Number of unread messages, at most 100.
     unread: i32,
+    /// How many of those mention the account. Omitted if none does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mentions: Option<i32>,
+    /// Number of the newest message that the account has cleared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cleared_number: Option<i64>,
     /// Number of the newest message that the account has read.
     #[serde(skip_serializing_if = "Option::is_none")]
     read_number: Option<i64>,
@@ -90,6 +96,15 @@ pub(super) struct Conversation {
     /// Rooms: when the account's latest mute ends or ended, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     muted_until_unix_millis: Option<i64>,
+    /// Rooms: set if only the founder and the managers can send.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    announcement: Option<bool>,
+    /// Rooms: set if the account is invited and has not answered yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invited: Option<bool>,
+    /// Rooms: ID of the account that has invited it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invited_by: Option<String>,
 }
 
 impl From<TimConversation> for Conversation {
@@ -105,6 +120,8 @@ impl From<TimConversation> for Conversation {
             unix_millis: item.timestamp / NANOS_PER_MILLI,
             preview: preview.map(shown),
             unread: item.unread,
+            mentions: item.mentions,
+            cleared_number: item.cleared_mid,
             read_number: item.read_mid,
             peer_read_number: item.peer_read_mid,
             pinned: item.pinned,
@@ -116,6 +133,9 @@ impl From<TimConversation> for Conversation {
             closed: item.closed,
             history_hidden: item.history_hidden,
             muted_until_unix_millis: item.muted_until.map(|nanos| nanos / NANOS_PER_MILLI),
+            announcement: item.announcement,
+            invited: item.invited,
+            invited_by: item.invited_by,
         }
     }
 }
@@ -130,6 +150,50 @@ pub(super) struct ConversationChange {
     pinned: Option<bool>,
     /// Whether its notifications are off.
     muted: Option<bool>,
+    /// Makes the messages up to this number unreadable for the account. This is final.
+    cleared_number: Option<u64>,
+    /// Takes the conversation off the account's list until it has a message after this number. 0 stands for the newest message.
+    hidden_number: Option<u64>,
+}
+
+/// What to search for.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct SearchQuery {
+    /// The substring to find, 1 to 256 bytes. Case is ignored.
+    text: String,
+    /// Searches only the direct conversation with this account.
+    peer: Option<String>,
+    /// Searches only this room.
+    room: Option<String>,
+    /// The `token` of the previous page of the same search. Omit for the first page.
+    token: Option<String>,
+    /// Page size, 1 to 100. Default: 50.
+    limit: Option<u32>,
+}
+
+/// A page of search results.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SearchResults {
+    /// Newest first.
+    messages: Vec<SearchResult>,
+    /// Whether another page follows. A page can be short or empty before the last.
+    more: bool,
+    /// Pass as `token` to get the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
+}
+
+/// A message and its conversation.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SearchResult {
+    /// Direct conversations: ID of the other account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    peer: Option<String>,
+    /// Rooms: the room ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    room: Option<String>,
+    #[serde(flatten)]
+    message: Message,
 }
 
 /// Which receipts to return.
@@ -165,6 +229,7 @@ pub(super) struct Receipt {
 pub(super) fn routes() -> Router<AdminState> {
     Router::new()
         .route("/accounts/{account}/conversations", post(list))
+        .route("/accounts/{account}/search", post(search))
         .route("/accounts/{account}/conversations/{peer}", patch(change_direct))
         .route(
             "/accounts/{account}/conversations/{peer}/receipts",
@@ -219,6 +284,63 @@ pub(super) async fn list(
     }))
 }
 
+/// Searches the messages that an account can read, except in encrypted conversations.
+///
+/// It changes nothing. The method is POST so that the text stays out of access logs.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/search", tag = "history", security(("token" = ["admin"])),
+    operation_id = "searchMessages", params(("account" = String, Path, description = "Account ID.")), request_body = SearchQuery,
+    responses((status = 200, description = "A page of messages.", body = SearchResults), OrProblem))]
+pub(super) async fn search(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(query): Body<SearchQuery>,
+) -> Result<Json<SearchResults>, Problem> {
+    let actor = rooms::actor("account", &account, None)?;
+    let limit = page_size(query.limit, 50, 100)?;
+    let chat = match (&query.peer, &query.room) {
+        (None, None) => None,
+        (Some(peer), None) => Some(Chat::Peer(operations::account("peer", peer)?)),
+        (None, Some(room)) => Some(Chat::Room(rooms::room_id(&caller.service, "room", room)?)),
+        (Some(_), Some(_)) => return Err(Problem::field("peer", "cannot be combined with room")),
+    };
+    let (service, concerned) = (
+        Arc::clone(&caller.service),
+        concerned(&actor.account, chat.as_ref()),
+    );
+    let work = async move {
+        service.require_messenger()?;
+        let page = service.search(
+            &actor,
+            chat,
+            &query.text,
+            query.token.as_deref(),
+            limit,
+            usize::MAX,
+        );
+        Ok(page.await?)
+    };
+    let page = caller.change("search_messages", concerned, work).await?;
+    let result = |mut item: TimHistoryItem| SearchResult {
+        peer: item.peer.take(),
+        room: item.room.take(),
+        message: shown(item),
+    };
+    Ok(Json(SearchResults {
+        messages: page.messages.into_iter().flatten().map(result).collect(),
+        more: page.more.unwrap_or_default(),
+        token: page.token,
+    }))
+}
+
+fn concerned(account: &AccountId, chat: Option<&Chat>) -> Concerned {
+    let concerned = Concerned::from(account);
+    match chat {
+        Some(Chat::Peer(peer)) => concerned.account(peer.as_str()),
+        Some(Chat::Room(room)) => concerned.room(room.as_str()),
+        None => concerned,
+    }
+}
+
 async fn change(
     caller: &Caller<Operate>,
     account: &str,
@@ -226,20 +348,19 @@ async fn change(
     change: ConversationChange,
 ) -> Result<StatusCode, Problem> {
     let actor = rooms::actor("account", account, None)?;
-    let concerned = match &chat {
-        Chat::Peer(peer) => Concerned::from(&actor.account).account(peer.as_str()),
-        Chat::Room(room) => Concerned::from(&actor.account).room(room.as_str()),
-    };
+    let concerned = concerned(&actor.account, Some(&chat));
     let ConversationChange {
         read_number,
         pinned,
         muted,
+        cleared_number,
+        hidden_number,
     } = change;
     let has_preferences = pinned.is_some() || muted.is_some();
-    if read_number.is_none() && !has_preferences {
+    if read_number.or(cleared_number).or(hidden_number).is_none() && !has_preferences {
         return Err(Problem::field(
             "readNumber",
-            "missing; set readNumber, pinned or muted",
+            "missing; set readNumber, pinned, muted, clearedNumber or hiddenNumber",
         ));
     }
     let service = Arc::clone(&caller.service);
@@ -251,12 +372,19 @@ async fn change(
         if has_preferences {
             service.set_preferences(&actor, &chat, pinned, muted).await?;
         }
+        if let Some(number) = cleared_number {
+            service.clear_history(&actor, &chat, Mid(number)).await?;
+        }
+        if let Some(number) = hidden_number {
+            let mid = (number > 0).then_some(Mid(number));
+            service.hide(&actor, &chat, mid).await?;
+        }
         Ok(StatusCode::NO_CONTENT)
     };
     caller.change("change_conversation", concerned, work).await
 }
 
-/// Sets an account's read position or preferences in a direct conversation.
+/// Sets an account's read position or preferences in a direct conversation, or clears or hides it.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/conversations/{peer}", tag = "conversations", security(("token" = ["operate"])),
     operation_id = "changeConversation", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]
@@ -269,7 +397,7 @@ pub(super) async fn change_direct(
     change(&caller, &account, chat, changes).await
 }
 
-/// Sets a member's read position or preferences in a room.
+/// Sets a member's read position or preferences in a room, or clears or hides it.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/rooms/{room}/conversation", tag = "conversations", security(("token" = ["operate"])),
     operation_id = "changeRoomConversation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]

@@ -11,6 +11,7 @@ use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_core::id::Mid;
 use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
 use tim_wire::extension::TimHistoryItem;
 use utoipa::{IntoParams, ToSchema};
@@ -32,6 +33,9 @@ pub(super) struct Part {
     newest: Option<String>,
     /// Excludes messages after this time, in Unix milliseconds. Ignored if `newest` is set.
     until_unix_millis: Option<String>,
+    /// Returns the messages after this number instead, oldest first. 0 starts at the beginning. It cannot be combined with
+    /// `newest` or `untilUnixMillis`.
+    after: Option<String>,
 }
 
 /// A message.
@@ -70,10 +74,11 @@ pub(super) struct Message {
 /// A page of message history.
 #[derive(Serialize, ToSchema)]
 pub(super) struct History {
-    /// Newest first.
+    /// Newest first, or oldest first with `after`.
     messages: Vec<Message>,
     /// Pass as `newest` to get the next (older) page. That page may be empty, because the oldest entries can
     /// be notices, which are not returned. Omitted on an empty page and at the start of the conversation.
+    /// If the request had `after`, pass it as `after` to get the next (newer) page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -94,11 +99,18 @@ impl Part {
             return Err(Problem::field("limit", &format!("{limit}; valid: 1 to 100")));
         }
         let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        Ok(HistoryAsked::new(
-            signed(newest),
-            Some(signed(until_ns)),
-            i64::from(limit),
-        ))
+        let asked = HistoryAsked::new(signed(newest), Some(signed(until_ns)), i64::from(limit));
+        match (
+            &self.after,
+            self.newest.is_some() || self.until_unix_millis.is_some(),
+        ) {
+            (None, _) => Ok(asked),
+            (Some(_), false) => Ok(asked.after(Mid(number("after", &self.after)?))),
+            (Some(_), true) => Err(Problem::field(
+                "after",
+                "cannot be combined with newest or untilUnixMillis",
+            )),
+        }
     }
 }
 
@@ -124,12 +136,14 @@ pub(super) fn shown(item: TimHistoryItem) -> Message {
     }
 }
 
-fn page(messages: Vec<TimHistoryItem>) -> Json<History> {
+fn page(part: &Part, messages: Vec<TimHistoryItem>) -> Json<History> {
     let messages: Vec<Message> = messages.into_iter().map(shown).collect();
-    let oldest = messages.last().map(|last| last.number);
-    let next = oldest
-        .filter(|number| *number > 1)
-        .map(|number| (number - 1).to_string());
+    let last = messages.last().map(|last| last.number);
+    let next = match part.after {
+        Some(_) => last,
+        None => last.filter(|number| *number > 1).map(|number| number - 1),
+    };
+    let next = next.map(|number| number.to_string());
     Json(History { messages, next })
 }
 
@@ -157,7 +171,7 @@ pub(super) async fn of_accounts(
         Ok(messages)
     };
     // It changes nothing, but it has to be known who read what others have said.
-    Ok(page(caller.change("read_history", concerned, work).await?))
+    Ok(page(&part, caller.change("read_history", concerned, work).await?))
 }
 
 /// Lists the messages in a room, newest first.
@@ -172,5 +186,8 @@ pub(super) async fn of_room(
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let concerned = Concerned::from(&room);
     let work = rooms::room_history(Arc::clone(&caller.service), room, part.asked()?);
-    Ok(page(caller.change("read_room_history", concerned, work).await?))
+    Ok(page(
+        &part,
+        caller.change("read_room_history", concerned, work).await?,
+    ))
 }

@@ -1,11 +1,11 @@
-//! One account's private state in a conversation: its read position and its preferences.
+//! One account's private state in a conversation: its read position, its preferences, and what it has cleared or hidden.
 //!
 //! It changes too often to be in the log. Data centres exchange the whole value and [`MemberState::merge`] it.
 
 use serde::{Deserialize, Serialize};
 
 use super::VersionVector;
-use crate::id::Mid;
+use crate::id::{Mid, Seq};
 
 /// A last-writer-wins flag.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +24,50 @@ impl Flag {
     }
 }
 
+/// The messages up to a `mid` that had arrived where it was named. The others are not included, although they sort before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prefix {
+    end: Mid,
+    events: VersionVector,
+}
+
+impl Prefix {
+    /// Returns the messages up to `end` among those that have `arrived`.
+    #[must_use]
+    pub fn new(end: Mid, arrived: VersionVector) -> Self {
+        let events = arrived.limited_to(end);
+        Self { end, events }
+    }
+
+    /// Returns the highest `mid`, or 0 if the set is empty.
+    #[must_use]
+    pub fn end(&self) -> Mid {
+        self.end
+    }
+
+    /// Returns the included events, or `None` if it ends before the first event.
+    #[must_use]
+    pub fn events(&self) -> Option<&VersionVector> {
+        self.end.as_seq().is_none().then_some(&self.events)
+    }
+
+    /// Returns up to where the entries that are older than replication are included.
+    #[must_use]
+    pub fn last_seq(&self) -> Seq {
+        Seq(self.end.0)
+    }
+
+    /// Returns whether it includes a message.
+    #[must_use]
+    pub fn contains(&self, mid: Mid) -> bool {
+        mid <= self.end && (mid.as_seq().is_some() || self.events.contains(mid))
+    }
+
+    fn merge(self, other: Self) -> Self {
+        Self::new(self.end.max(other.end), self.events.merge(other.events))
+    }
+}
+
 /// The state. It is stored and sent as [`Self::encode`] writes it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemberState {
@@ -35,6 +79,12 @@ pub struct MemberState {
     pub muted: Flag,
     /// The events up to `read` that had arrived where the account read it. The others stay unread, although they sort before it.
     pub seen: VersionVector,
+    /// The messages that the account can no longer read.
+    pub cleared: Prefix,
+    /// The messages that do not put a hidden conversation back on the list.
+    pub hidden: Prefix,
+    /// The conversation's newest timestamp when it was last hidden, in Unix nanoseconds; 0 if it never was.
+    pub hidden_ns: i64,
 }
 
 /// A change that an account requests. `None` keeps the value.
@@ -46,6 +96,10 @@ pub struct MemberStateChange {
     pub pinned: Option<bool>,
     /// See [`MemberState::muted`].
     pub muted: Option<bool>,
+    /// See [`MemberState::cleared`].
+    pub clear: Option<Mid>,
+    /// See [`MemberState::hidden`]. 0 covers no message.
+    pub hide: Option<Mid>,
 }
 
 impl MemberState {
@@ -55,32 +109,53 @@ impl MemberState {
         mid <= self.read && (mid.as_seq().is_some() || self.seen.contains(mid))
     }
 
-    /// Returns the state after a local change. `arrived` are the conversation's events here.
+    /// Returns the state after a local change. `arrived` are the conversation's events here, and `newest_ns` is its newest
+    /// timestamp.
     #[must_use]
-    pub fn changed_by(self, change: MemberStateChange, arrived: VersionVector, now_ms: i64) -> Self {
+    pub fn changed_by(
+        self,
+        change: MemberStateChange,
+        arrived: VersionVector,
+        newest_ns: i64,
+        now_ms: i64,
+    ) -> Self {
         let set = |flag: Flag, value: Option<bool>| value.map_or(flag, |value| flag.with(value, now_ms));
+        let extend = |prefix: Prefix, end: Option<Mid>| {
+            end.map_or(prefix, |end| prefix.merge(Prefix::new(end, arrived)))
+        };
         let read = change.read.unwrap_or_default();
         Self {
             read: self.read.max(read),
             pinned: set(self.pinned, change.pinned),
             muted: set(self.muted, change.muted),
             seen: self.seen.merge(arrived.limited_to(read)),
+            cleared: extend(self.cleared, change.clear),
+            hidden: extend(self.hidden, change.hide),
+            hidden_ns: self.hidden_ns.max(change.hide.map_or(0, |_| newest_ns)),
         }
     }
 
-    /// Returns the fields in their encoded order. Version 0.2.0 has only the first part, which stands for everything up to `read`.
+    /// Returns whether two states differ in more than the read position, so that the account's devices should sync.
     #[must_use]
-    pub fn fields(self) -> ((Mid, Flag, Flag), Option<VersionVector>) {
-        let seen = Some(self.seen).filter(|seen| *seen != VersionVector::up_to(self.read));
-        ((self.read, self.pinned, self.muted), seen)
+    pub fn differs_in_view(&self, other: &Self) -> bool {
+        let flags = |state: &Self| (state.pinned.is_set, state.muted.is_set);
+        flags(self) != flags(other) || self.view() != other.view()
     }
 
-    /// Encodes the state.
+    fn view(&self) -> (Prefix, Prefix, i64) {
+        (self.cleared, self.hidden, self.hidden_ns)
+    }
+
+    /// Encodes the state without the trailing parts that have their default. Version 0.2.0 has only the first part, which stands
+    /// for everything up to `read`.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {
-        let encoded = match self.fields() {
-            (first, None) => postcard::to_stdvec(&first),
-            fields => postcard::to_stdvec(&fields),
+        let first = (self.read, self.pinned, self.muted);
+        let seen = Some(self.seen).filter(|seen| *seen != VersionVector::up_to(self.read));
+        let encoded = match seen {
+            _ if self.view() != Self::default().view() => postcard::to_stdvec(&(first, seen, self.view())),
+            Some(_) => postcard::to_stdvec(&(first, seen)),
+            None => postcard::to_stdvec(&first),
         };
         // Integers and flags always serialise.
         encoded.unwrap_or_default()
@@ -90,16 +165,22 @@ impl MemberState {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let ((read, pinned, muted), rest) = postcard::take_from_bytes(bytes).ok()?;
-        let seen: Option<VersionVector> = match rest {
-            [] => None,
+        let (seen, rest): (Option<VersionVector>, _) = match rest {
+            [] => (None, rest),
+            _ => postcard::take_from_bytes(rest).ok()?,
+        };
+        let (cleared, hidden, hidden_ns): (Prefix, Prefix, i64) = match rest {
+            [] => Self::default().view(),
             _ => postcard::from_bytes(rest).ok()?,
         };
-        let seen = seen.map_or(VersionVector::up_to(read), |seen| seen.limited_to(read));
         Some(Self {
             read,
             pinned,
             muted,
-            seen,
+            seen: seen.map_or(VersionVector::up_to(read), |seen| seen.limited_to(read)),
+            cleared: Prefix::new(cleared.end, cleared.events),
+            hidden: Prefix::new(hidden.end, hidden.events),
+            hidden_ns,
         })
     }
 
@@ -111,6 +192,9 @@ impl MemberState {
             pinned: self.pinned.max(other.pinned),
             muted: self.muted.max(other.muted),
             seen: self.seen.merge(other.seen),
+            cleared: self.cleared.merge(other.cleared),
+            hidden: self.hidden.merge(other.hidden),
+            hidden_ns: self.hidden_ns.max(other.hidden_ns),
         }
     }
 }
@@ -122,17 +206,41 @@ mod tests {
 
     use super::*;
 
+    fn any_mid() -> impl Strategy<Value = Mid> {
+        let event = (1..5_u64, 1..4_u64).prop_map(|(tick, origin)| Mid::FIRST_EVENT.0 + tick * 256 + origin);
+        prop_oneof![1..9_u64, event].prop_map(Mid)
+    }
+
+    fn any_arrived() -> impl Strategy<Value = VersionVector> {
+        prop::collection::vec(any_mid(), 0..6).prop_map(|mids| {
+            let mut arrived = VersionVector::default();
+            let events = mids.into_iter().filter(|mid| mid.as_seq().is_none());
+            events.for_each(|mid| arrived.add(mid));
+            arrived
+        })
+    }
+
     fn any_change() -> impl Strategy<Value = (MemberStateChange, i64)> {
-        let read = prop::option::of((0..9_u64).prop_map(Mid));
-        (read, any::<Option<bool>>(), any::<Option<bool>>(), -3..3_i64)
-            .prop_map(|(read, pinned, muted, now_ms)| (MemberStateChange { read, pinned, muted }, now_ms))
+        let mids = prop::array::uniform3(prop::option::of(any_mid()));
+        (mids, any::<[Option<bool>; 2]>(), -3..3_i64).prop_map(
+            |([read, clear, hide], [pinned, muted], now_ms)| {
+                let change = MemberStateChange {
+                    read,
+                    pinned,
+                    muted,
+                    clear,
+                    hide,
+                };
+                (change, now_ms)
+            },
+        )
     }
 
     fn any_state() -> impl Strategy<Value = MemberState> {
-        let apply = |state: MemberState, (change, now_ms): (MemberStateChange, i64)| {
-            state.changed_by(change, VersionVector::default(), now_ms)
+        let apply = |state: MemberState, ((change, now_ms), arrived)| {
+            state.changed_by(change, arrived, now_ms, now_ms)
         };
-        prop::collection::vec(any_change(), 0..4)
+        prop::collection::vec((any_change(), any_arrived()), 0..4)
             .prop_map(move |changes| changes.into_iter().fold(MemberState::default(), apply))
     }
 
@@ -147,8 +255,25 @@ mod tests {
         }
 
         #[test]
+        fn clearing_adds_exactly_the_messages_that_had_arrived(
+            before in any_state(), end in any_mid(), arrived in any_arrived(), asked in any_mid(),
+        ) {
+            let change = MemberStateChange { clear: Some(end), ..MemberStateChange::default() };
+            let is_added = asked <= end && (asked.as_seq().is_some() || arrived.contains(asked));
+            let after = before.changed_by(change, arrived, 1, 1);
+            prop_assert_eq!(after.cleared.contains(asked), is_added || before.cleared.contains(asked));
+        }
+
+        #[test]
+        fn encoding_round_trips_and_begins_with_the_released_fields(state in any_state()) {
+            let decoded = MemberState::decode(&state.encode()).unwrap();
+            prop_assert_eq!((decoded.view(), decoded.encode()), (state.view(), state.encode()));
+            prop_assert_eq!(postcard::from_bytes(&state.encode()), Ok((state.read, state.pinned, state.muted)));
+        }
+
+        #[test]
         fn change_wins_against_its_predecessor_at_any_time(before in any_state(), (change, now_ms) in any_change()) {
-            let merged = before.merge(before.changed_by(change, VersionVector::default(), now_ms));
+            let merged = before.merge(before.changed_by(change, VersionVector::default(), 1, now_ms));
             prop_assert_eq!(merged.read, before.read.max(change.read.unwrap_or_default()));
             prop_assert_eq!(merged.pinned.is_set, change.pinned.unwrap_or(before.pinned.is_set));
             prop_assert_eq!(merged.muted.is_set, change.muted.unwrap_or(before.muted.is_set));

@@ -10,6 +10,9 @@ use crate::id::{AccountId, Mid, Seq};
 /// Unread counts stop here.
 pub const MAX_UNREAD: u32 = 100;
 
+/// Returns whether a message mentions an account. This crate does not know the format of bodies.
+pub type Mentions = fn(&Entry, &AccountId) -> bool;
+
 /// A scan of one conversation. The caller reads each [`Self::range`] and passes its messages to [`Self::visit`], newest first.
 /// A replicated conversation's events come before that, through [`Self::visit_event`].
 #[derive(Debug, Clone)]
@@ -25,6 +28,10 @@ pub struct Scan {
     visible: Vec<Window>,
     quiet: QuietRuns,
     unread: u32,
+    is_mention: Mentions,
+    mentions: u32,
+    /// Whether a visible message is not among the hidden ones.
+    has_unhidden_message: bool,
     /// Whether `unread` is final.
     is_counted: bool,
     /// Whether an unread message sorts before the read position.
@@ -66,6 +73,9 @@ impl Scan {
             visible: vec![everything],
             quiet: QuietRuns::default(),
             unread: 0,
+            is_mention: |_, _| false,
+            mentions: 0,
+            has_unhidden_message: false,
             is_counted: false,
             has_late_message: false,
             answered: None,
@@ -84,6 +94,13 @@ impl Scan {
             self.floor = self.floor.max(windows.floor());
             self.visible = windows.as_slice().to_vec();
         }
+        self
+    }
+
+    /// Also counts the unread messages that mention the viewer.
+    #[must_use]
+    pub fn with_mentions(mut self, is_mention: Mentions) -> Self {
+        self.is_mention = is_mention;
         self
     }
 
@@ -122,18 +139,27 @@ impl Scan {
     fn shows(&self, entry: &Entry) -> bool {
         let shows =
             |window: &Window| window.after < entry.seq && window.until.is_none_or(|until| entry.seq <= until);
-        entry.kind.is_message() && self.visible.iter().any(shows)
+        entry.kind.is_message() && self.visible.iter().any(shows) && !self.state.cleared.contains(entry.mid())
+    }
+
+    fn count(&mut self, entry: &Entry) {
+        self.unread += 1;
+        self.mentions += u32::from((self.is_mention)(entry, &self.viewer));
     }
 
     /// Counts the next entry. Returns whether it is the preview.
     pub fn visit(&mut self, entry: &Entry) -> bool {
-        self.is_finished |= entry.seq <= self.floor;
+        // An event that arrived late can sort before cleared ones.
+        let is_cleared = entry.mid.is_none() && self.state.cleared.contains(entry.mid());
+        self.is_finished |= entry.seq <= self.floor || is_cleared;
         if self.is_finished || !self.shows(entry) {
             return false;
         }
         let is_answered = entry.sender == self.viewer || self.answered.is_some();
         self.is_counted |= is_answered || entry.seq <= self.joined || self.state.has_read(entry.mid());
-        self.unread += u32::from(!self.is_counted);
+        if !self.is_counted {
+            self.count(entry);
+        }
         self.is_finished = self.is_counted || self.unread == MAX_UNREAD;
         self.offer(entry)
     }
@@ -141,6 +167,7 @@ impl Scan {
     fn offer(&mut self, entry: &Entry) -> bool {
         let is_preview = Some(entry.mid()) > self.preview;
         self.preview = self.preview.max(Some(entry.mid()));
+        self.has_unhidden_message |= !self.state.hidden.contains(entry.mid());
         is_preview
     }
 
@@ -163,16 +190,20 @@ impl Scan {
                 .answered
                 .as_ref()
                 .is_some_and(|answered| answered.contains(one));
-            is_ancestor || (is_answered && *one == event) || self.state.has_read(one.mid)
+            let is_marked = self.state.has_read(one.mid) || self.state.cleared.contains(one.mid);
+            is_ancestor || (is_answered && *one == event) || is_marked
         };
-        if message.is_some_and(|entry| entry.seq > self.joined) && !is_read(&event) {
-            self.unread += 1;
+        let unread = message.filter(|entry| entry.seq > self.joined && !is_read(&event));
+        let is_rest_read = logged.seq <= self.joined || logged.heads.iter().all(is_read);
+        if let Some(entry) = unread {
+            self.count(entry);
             self.has_late_message |= event.mid <= self.state.read;
         }
-        self.is_counted =
-            self.unread == MAX_UNREAD || logged.seq <= self.joined || logged.heads.iter().all(is_read);
+        self.is_counted = self.unread == MAX_UNREAD || is_rest_read;
         let is_preview = message.is_some_and(|entry| self.offer(entry));
-        self.is_finished = self.is_counted && logged.heads.iter().all(|head| Some(head.mid) <= self.preview);
+        let is_settled =
+            |head: &EventRef| Some(head.mid) <= self.preview || self.state.cleared.contains(head.mid);
+        self.is_finished = self.is_counted && logged.heads.iter().all(is_settled);
         is_preview
     }
 
@@ -212,12 +243,24 @@ impl Scan {
     pub fn unread(&self) -> u32 {
         self.unread
     }
+
+    /// Returns how many of the counted unread messages mention the viewer.
+    #[must_use]
+    pub fn mentions(&self) -> u32 {
+        self.mentions
+    }
+
+    /// Returns whether the viewer has hidden the conversation, and has had no message since.
+    #[must_use]
+    pub fn is_hidden(&self) -> bool {
+        self.state.hidden_ns > 0 && !self.has_unhidden_message
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conversation::EntryKind;
+    use crate::conversation::{EntryKind, Prefix, VersionVector};
     use crate::fixture::account;
     use crate::id::{DeviceClass, MessageKey};
     use proptest::prelude::*;
@@ -239,7 +282,7 @@ mod tests {
     }
 
     /// Returns the preview and the unread count.
-    fn run(mut scan: Scan, log: &[Entry], width: u64) -> (Option<Seq>, u32) {
+    fn run(scan: &mut Scan, log: &[Entry], width: u64) -> (Option<Seq>, u32) {
         let mut previews = Vec::new();
         while let Some((after, until)) = scan.range(width) {
             assert!(until.0 - after.0 <= width);
@@ -270,7 +313,7 @@ mod tests {
         fn scan_agrees_with_reading_the_whole_log(
             contents in prop::collection::vec(content(), 0..60),
             edges in prop::collection::btree_set(0..60_u64, 0..6), hides_history: bool,
-            read in 0..60_u64, trimmed in 0..20_u64, width in 1..20_u64,
+            read in 0..60_u64, trimmed in 0..20_u64, width in 1..20_u64, cleared in 0..40_u64, hidden in 0..60_u64,
         ) {
             let log: Vec<Entry> = (1..).zip(contents).map(|(seq, content)| entry(seq, content)).collect();
             let mut quiet = QuietRuns::default();
@@ -281,15 +324,20 @@ mod tests {
             }
             let is_inside = |seq: u64| !hides_history || edges.range(..seq).count() % 2 == 1;
             let joined = edges.iter().step_by(2).max().copied().unwrap_or(0);
-            let is_visible = |entry: &&Entry| entry.kind.is_message() && entry.seq.0 > trimmed && is_inside(entry.seq.0);
+            let is_visible = |entry: &&Entry| entry.kind.is_message() && entry.seq.0 > trimmed.max(cleared) && is_inside(entry.seq.0);
             let messages = || log.iter().rev().filter(is_visible);
             let unread = messages().take_while(|entry| entry.sender != account("me") && entry.seq.0 > read.max(joined));
+            let mentions = unread.clone().filter(|entry| entry.seq.0.is_multiple_of(3)).count() as u32;
             let expected = (messages().next().map(|entry| entry.seq), unread.count() as u32);
+            let is_hidden = messages().all(|entry| entry.seq.0 <= hidden);
 
-            let state = MemberState { read: Mid(read), ..MemberState::default() };
+            let [cleared, hidden] = [cleared, hidden].map(|end| Prefix::new(Mid(end), VersionVector::default()));
+            let state = MemberState { read: Mid(read), cleared, hidden, hidden_ns: 1, ..MemberState::default() };
             let scan = Scan::new(account("me"), state, Seq(trimmed), Seq(log.len() as u64));
             let scan = scan.in_room(quiet, &windows, hides_history);
-            prop_assert_eq!(run(scan, &log, width), expected);
+            let mut scan = scan.with_mentions(|entry, _| entry.seq.0.is_multiple_of(3));
+            prop_assert_eq!(run(&mut scan, &log, width), expected);
+            prop_assert_eq!((scan.mentions(), scan.is_hidden()), (mentions, is_hidden));
         }
     }
 
@@ -298,7 +346,7 @@ mod tests {
         let log: Vec<Entry> = (1..=150)
             .map(|seq| entry(seq, (EntryKind::Message, "other")))
             .collect();
-        let scan = Scan::new(account("me"), MemberState::default(), Seq(0), Seq(150));
-        assert_eq!(run(scan, &log, 16), (Some(Seq(150)), MAX_UNREAD));
+        let mut scan = Scan::new(account("me"), MemberState::default(), Seq(0), Seq(150));
+        assert_eq!(run(&mut scan, &log, 16), (Some(Seq(150)), MAX_UNREAD));
     }
 }

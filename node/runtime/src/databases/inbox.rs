@@ -11,7 +11,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, DatabaseName, Epoch};
-use tim_core::inbox::Summary;
+use tim_core::inbox::{Mentions, Summary};
 use tim_store::{Admitted, Database, InboxDetails, InboxKey, InboxList, InboxQuery, StoreError};
 
 /// Conversations per statement.
@@ -88,11 +88,12 @@ impl Databases {
         account: &AccountId,
         queries: &[InboxQuery],
         reduce: fn(&Entry) -> Option<P>,
+        is_mention: Mentions,
     ) -> Result<Vec<InboxDetails<P>>, Report> {
         let details = self.of_each_concurrently(
             queries,
             |query| &query.conversation.0[..],
-            |database, asked| async move { database.inbox_details(account, &asked, reduce).await },
+            |database, asked| async move { database.inbox_details(account, &asked, reduce, is_mention).await },
         );
         Ok(details.await?.into_iter().map_while(|details| details).collect())
     }

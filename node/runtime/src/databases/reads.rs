@@ -6,8 +6,9 @@ use crate::session::{Input, Mailbox};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::conversation::{Entry, Windows};
+use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
+use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::session::{self, Event};
 use tim_store::{Admitted, Annotated, HistoryQuery, Position, PositionQuery, StoreError};
 
@@ -134,7 +135,7 @@ impl Databases {
             account: job.account.clone(),
         };
         let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
-        let result = database.positions(&queries).await;
+        let result = database.reading_positions(&queries).await;
         self.note(name, &result, false);
         let positions = match result {
             Ok(positions) => positions,
@@ -217,20 +218,25 @@ impl Databases {
         not_after_ns: Option<i64>,
         limit: u32,
     ) -> Result<Vec<Entry>, Report> {
-        self.history_within(conversation, up_to, not_after_ns, limit, None)
-            .await
+        let (everything, range) = (Visibility::all(), HistoryRange::Back { up_to, not_after_ns });
+        let page = self.visible_history(conversation, &everything, range, limit, usize::MAX);
+        Ok(page.await?.0)
     }
 
-    /// Returns a page of history with only the entries inside `windows`, if any are given.
+    /// Returns a page of the visible messages within a count and a size, and whether one of those has ended it.
     #[crate::boxed]
-    pub async fn history_within(
+    pub async fn visible_history(
         &self,
         conversation: &ConversationId,
-        up_to: Option<Mid>,
-        not_after_ns: Option<i64>,
+        visibility: &Visibility,
+        range: HistoryRange,
         limit: u32,
-        windows: Option<&Windows>,
-    ) -> Result<Vec<Entry>, Report> {
+        max_bytes: usize,
+    ) -> Result<(Vec<Entry>, bool), Report> {
+        let (up_to, not_after_ns, after) = match range {
+            HistoryRange::Back { up_to, not_after_ns } => (up_to, not_after_ns, None),
+            HistoryRange::After(after) => (None, None, Some(after)),
+        };
         self.at(&conversation.0, false, |database, epoch| async move {
             let query = HistoryQuery {
                 conversation: *conversation,
@@ -238,9 +244,9 @@ impl Databases {
                 up_to,
                 not_after_ns,
                 limit,
-                max_bytes: HISTORY_BYTES_MAX,
+                max_bytes: max_bytes.min(HISTORY_BYTES_MAX),
             };
-            database.history_within(query, windows).await
+            database.visible_history(query, visibility, after).await
         })
         .await
     }

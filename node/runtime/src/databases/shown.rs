@@ -4,8 +4,9 @@
 //! were taken back. A session that was given all of them would ask once per handful, and its client would wait for the end of its
 //! offline messages. So they are read and passed over here, in steps that grow.
 
+use crate::session::Envelope;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};
-use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_store::{Database, EntriesAfter, Position, StandingQuery, StoreError};
 
 /// A shorter way to the head is read entry by entry: that costs no more than to ask which of them are news to others
@@ -210,10 +211,34 @@ impl Reader<'_> {
         mut entries: Vec<Entry>,
     ) -> Result<Vec<Entry>, StoreError> {
         entries.retain(|entry| entry.seq <= shown.until);
+        self.erase_cleared(&mut entries);
         self.erase_answered(database, &mut entries).await?;
         self.erase_edited_later(database, &mut entries).await?;
         self.erase_if_cancelled(database, &mut entries).await?;
         Ok(entries)
+    }
+
+    /// Replaces the messages that the account has cleared with tombstones, and likewise their edits and reactions.
+    fn erase_cleared(&self, entries: &mut [Entry]) {
+        let Some(cleared) = &self.position.cleared else {
+            return;
+        };
+        for entry in entries {
+            let message = match entry.kind {
+                kind if kind.is_message() => Some(entry.mid()),
+                kind if kind.is_extension() => {
+                    let annotation = Envelope::open(&entry.body).and_then(Envelope::message);
+                    annotation
+                        .ok()
+                        .and_then(|one| one.mid)
+                        .map(|mid| Mid(mid.cast_unsigned()))
+                }
+                _ => None,
+            };
+            if message.is_some_and(|mid| cleared.contains(mid)) {
+                *entry = entry.erased();
+            }
+        }
     }
 
     /// Replaces the messages of a cancelled room with tombstones.

@@ -46,7 +46,7 @@ impl Databases {
                             account: account.clone(),
                         })
                         .collect();
-                    database.positions(&queries).await
+                    database.reading_positions(&queries).await
                 },
             )
             .await?;

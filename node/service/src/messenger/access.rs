@@ -8,11 +8,22 @@ use std::sync::Arc;
 use tim_core::conversation::{Refusal, Room, RoomMember};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
+use tim_store::MemberStateId;
 
 impl Service {
-    /// Returns what an account may read. Only members may read a room; former friends keep their history, but the
-    /// new owner of a deleted ID does not inherit it.
+    /// Returns what an account may read: the history that it is entitled to, without the messages that it has cleared.
     pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
+        let entitled = self.entitled(account, chat).await?;
+        let id = [MemberStateId {
+            conversation: chat.conversation(account),
+            account: account.clone(),
+        }];
+        let state = self.runtime.databases.member_states(&id).await?.pop().flatten();
+        Ok(entitled.without(state.unwrap_or_default().cleared))
+    }
+
+    /// Only members may read a room; former friends keep their history, but the new owner of a deleted ID does not inherit it.
+    async fn entitled(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
         let Chat::Room(room) = chat else {
             let conversation = [chat.conversation(account)];
             let mut hidden = self
@@ -29,7 +40,7 @@ impl Service {
     /// Fails like [`Self::readable`], for an operation that reads no entry.
     pub(crate) async fn require_readable(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
         match chat {
-            Chat::Room(_) => self.readable(account, chat).await.map(drop),
+            Chat::Room(_) => self.entitled(account, chat).await.map(drop),
             Chat::Peer(_) => Ok(()),
         }
     }

@@ -3,13 +3,15 @@
 mod page;
 mod view;
 
+use crate::chat::Chat;
 use crate::error::Error;
+use crate::mentions::is_mention;
 use crate::principal::Principal;
 use crate::service::Service;
 use page::Page;
 use std::collections::{HashSet, VecDeque};
 use tim_core::id::{AccountId, ConversationId, RoomId};
-use tim_core::inbox::{Changes, Contact, Item, Relationship, Summary};
+use tim_core::inbox::{Changes, Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
 use tim_store::{InboxDetails, InboxList, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
 use tim_wire::extension::TimResponse;
@@ -105,6 +107,30 @@ impl Service {
         Ok(())
     }
 
+    /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
+    pub(super) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
+        let list = self.runtime.databases.inbox_list(account).await?;
+        let mut candidates = self.candidates(account, &list).await?;
+        candidates.retain(|Candidate { summary, .. }| {
+            let is_invited =
+                matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
+            !summary.is_encrypted && !is_invited
+        });
+        candidates.sort_unstable_by_key(|candidate| std::cmp::Reverse(candidate.summary.timestamp_ns));
+        let searchable = |Candidate { listed, summary, .. }: Candidate<'_>| {
+            let chat = match &listed.what {
+                Listed::Direct(peer) => Chat::Peer(peer.clone()),
+                Listed::Room(room) => Chat::Room(room.clone()),
+            };
+            (chat, (summary.key, summary.timestamp_ns))
+        };
+        Ok(candidates
+            .into_iter()
+            .take(MAX_CONVERSATIONS)
+            .map(searchable)
+            .collect())
+    }
+
     async fn candidates<'a>(
         &self,
         account: &AccountId,
@@ -127,7 +153,8 @@ impl Service {
                     })
                 }
                 (Listed::Room(room), Relationship::Room(standing))
-                    if standing.is_member() && rooms.as_ref().is_none_or(|rooms| rooms.contains(room)) =>
+                    if (standing.is_member() || standing.is_invited())
+                        && rooms.as_ref().is_none_or(|rooms| rooms.contains(room)) =>
                 {
                     None
                 }
@@ -169,7 +196,9 @@ impl Service {
     ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
         let databases = &self.runtime.databases;
         let queries = &self.without_hidden(account, queries).await?;
-        let mut details = databases.inbox_details(account, queries, view::preview).await?;
+        let mut details = databases
+            .inbox_details(account, queries, view::preview, is_mention)
+            .await?;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
             if let Some(preview) = &details.preview {

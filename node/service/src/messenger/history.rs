@@ -1,14 +1,16 @@
 //! History with edits and reactions.
 
-use super::{Chat, Visibility, merge_edit};
+mod search;
+
+use super::{Chat, merge_edit};
 use crate::chat::PAGE_MESSAGES_MAX;
 use crate::error::Error;
-use crate::history::Asked;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim::stored_message;
 use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_core::inbox::HistoryRange;
 use tim_node_runtime::session::Envelope;
 use tim_store::Annotated;
 use tim_wire::extension::{TimHistoryItem, TimReaction, TimResponse};
@@ -29,41 +31,49 @@ impl Service {
         limit: u32,
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
+        let range = HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1))));
+        self.history_response(principal, chat, range, limit, bytes_max)
+            .await
+    }
+
+    /// Like [`Self::message_history`], for the messages newer than `after`, oldest first.
+    pub(super) async fn messages_after(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        after: Mid,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let range = HistoryRange::After(after);
+        self.history_response(principal, chat, range, limit, bytes_max)
+            .await
+    }
+
+    #[crate::boxed]
+    async fn history_response(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        range: HistoryRange,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
         let viewer = &principal.account;
         let visibility = self.readable(viewer, chat).await?;
         let (conversation, limit) = (chat.conversation(viewer), limit.min(PAGE_MESSAGES_MAX));
-        let mut entries = self.older(&conversation, &visibility, before, limit + 1).await?;
+        let (mut entries, is_cut) = self
+            .history_page(&conversation, &visibility, range, limit + 1)
+            .await?;
         let found = entries.len();
         entries.truncate(limit as usize);
         let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
         messages.truncate(fitting(&messages, bytes_max));
-        let last = messages.last().and_then(|item| item.message.mid);
-        let more = match last.map(|mid| Mid(mid.cast_unsigned())) {
-            None => false,
-            Some(_) if messages.len() < found => true,
-            // The store also ends a page by size, so a short page need not be the last.
-            last => !self.older(&conversation, &visibility, last, 1).await?.is_empty(),
-        };
         Ok(TimResponse {
+            more: Some(!messages.is_empty() && (is_cut || messages.len() < found)),
             messages: Some(messages),
-            more: Some(more),
             ..TimResponse::default()
         })
-    }
-
-    async fn older(
-        &self,
-        conversation: &ConversationId,
-        visibility: &Visibility,
-        before: Option<Mid>,
-        limit: u32,
-    ) -> Result<Vec<Entry>, Error> {
-        let newest = match before {
-            Some(Mid(0 | 1)) => return Ok(Vec::new()),
-            before => before.map(|before| Mid(before.0 - 1)),
-        };
-        self.history_page(conversation, visibility, Asked::up_to(newest, limit))
-            .await
     }
 
     /// Decodes messages and applies their edits. The result ends early if the annotations are large, and omits damaged messages.
@@ -71,9 +81,23 @@ impl Service {
         &self,
         conversation: &ConversationId,
         viewer: &AccountId,
-        mut entries: &[Entry],
+        entries: &[Entry],
         with_reactions: bool,
     ) -> Result<Vec<TimHistoryItem>, Error> {
+        let (items, _) = self
+            .annotate_some(conversation, viewer, entries, with_reactions)
+            .await?;
+        Ok(items.into_iter().flatten().collect())
+    }
+
+    /// Returns an item for each of the first entries, with `None` for a damaged one, and the size of their annotations.
+    async fn annotate_some(
+        &self,
+        conversation: &ConversationId,
+        viewer: &AccountId,
+        mut entries: &[Entry],
+        with_reactions: bool,
+    ) -> Result<(Vec<Option<TimHistoryItem>>, usize), Error> {
         let (mut items, mut bytes) = (Vec::with_capacity(entries.len()), 0);
         while !entries.is_empty() && bytes < ANNOTATION_BYTES_MAX {
             let keys: Vec<_> = entries.iter().map(|entry| (*conversation, entry.seq)).collect();
@@ -87,11 +111,11 @@ impl Service {
                 let reactions = annotated.annotations.reactions.values();
                 bytes += reactions.map(|reaction| reaction.body.len()).sum::<usize>();
                 bytes += annotated.edit.as_ref().map_or(0, |edit| edit.body.len());
-                items.extend(item(entry, &annotated, viewer));
+                items.push(item(entry, &annotated, viewer));
             }
             entries = rest;
         }
-        Ok(items)
+        Ok((items, bytes))
     }
 }
 
@@ -113,6 +137,8 @@ fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> Option<TimH
             None => original,
         },
         reactions: (!reactions.is_empty()).then_some(reactions),
+        peer: None,
+        room: None,
     })
 }
 
@@ -132,11 +158,16 @@ fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
     reactions
 }
 
-/// Returns how many items fit a response, but at least one. They are measured as JSON, which is the longer encoding.
-fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
+/// Measures an item of a response as JSON, which is the longer encoding.
+fn encoded_bytes(item: &TimHistoryItem) -> usize {
+    item.encode_payload(Encoding::Json).len() + 1
+}
+
+/// Returns how many items fit a response, but at least one.
+pub(super) fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
     let mut bytes = RESPONSE_OVERHEAD_BYTES;
     let fit = items.iter().take_while(|item| {
-        bytes += item.encode_payload(Encoding::Json).len() + 1;
+        bytes += encoded_bytes(item);
         bytes <= bytes_max
     });
     fit.count().max(1)

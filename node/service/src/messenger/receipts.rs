@@ -1,4 +1,4 @@
-//! Read positions, read receipts and preferences.
+//! An account's own state in a conversation: its read position and receipts, preferences, hiding and clearing.
 
 use super::Chat;
 use crate::error::Error;
@@ -6,9 +6,10 @@ use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tim_core::conversation::MemberStateChange;
+use tim_core::conversation::{Entry, MemberStateChange};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
-use tim_core::inbox::shares_receipts;
+use tim_core::inbox::{HistoryRange, shares_receipts};
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::extension::{TimReceipt, TimResponse};
 
@@ -52,10 +53,52 @@ impl Service {
             ));
         }
         let change = MemberStateChange {
-            read: None,
             pinned,
             muted,
+            ..MemberStateChange::default()
         };
+        self.change_view(principal, chat, change).await
+    }
+
+    /// Makes the messages up to `mid` unreadable for the account, on all its devices and for good.
+    #[crate::boxed]
+    pub async fn clear_history(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
+        self.require_feature(Feature::PersonalViews)?;
+        let change = MemberStateChange {
+            clear: Some(mid),
+            ..MemberStateChange::default()
+        };
+        self.change_view(principal, chat, change).await
+    }
+
+    /// Takes a conversation off the account's list until it has a message after `mid`, by default after its newest one.
+    #[crate::boxed]
+    pub async fn hide(&self, principal: &Principal, chat: &Chat, mid: Option<Mid>) -> Result<(), Error> {
+        self.require_feature(Feature::PersonalViews)?;
+        let mid = match mid {
+            Some(mid) => mid,
+            None => {
+                let (account, newest) = (&principal.account, HistoryRange::up_to(None));
+                let (conversation, visibility) =
+                    (chat.conversation(account), self.readable(account, chat).await?);
+                let (page, _) = self.history_page(&conversation, &visibility, newest, 1).await?;
+                page.first().map_or(Mid(0), Entry::mid)
+            }
+        };
+        let change = MemberStateChange {
+            hide: Some(mid),
+            ..MemberStateChange::default()
+        };
+        self.change_view(principal, chat, change).await
+    }
+
+    /// Makes a change that only the account's own sessions learn of.
+    async fn change_view(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        change: MemberStateChange,
+    ) -> Result<(), Error> {
         if let (true, _) = self.change_member_state(principal, chat, change).await? {
             self.notify_own_change(&principal.account, chat);
         }
@@ -135,6 +178,9 @@ impl Service {
             } => return Ok((before != after, receipt)),
             MemberStateOutcome::NoConversation => {
                 "peer: no conversation with this account; send a message or a friend request first"
+            }
+            MemberStateOutcome::BeyondNewest if change.read.is_none() => {
+                "mid: later than the conversation's newest entry; name a message that was received"
             }
             MemberStateOutcome::BeyondNewest => {
                 "read.mid: later than the conversation's newest entry; name a message that was received"

@@ -1,6 +1,7 @@
 //! Turns one database's notices into pending wakes, a page at a time.
 
-use super::positions::{self, Positions, member};
+use super::positions::{Positions, member};
+use super::silence::{self, Span, Wake};
 use super::{POLL, Push, obsolete};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,6 +116,11 @@ async fn schedule(
     notices: &[(&Notice, Option<Seq>)],
 ) -> Result<BTreeSet<ConversationId>, Report> {
     let runtime = &*push.runtime;
+    let mut spans = BTreeMap::<ConversationId, Vec<Span>>::new();
+    for (notice, checked) in notices {
+        let span = Span::of(notice, *checked);
+        spans.entry(notice.message.conversation).or_default().push(span);
+    }
     let notices = &Box::pin(obsolete::live_notices(runtime, notices)).await?;
     let (mut recipients, mut postponed) = (BTreeMap::<AccountId, Vec<&Notice>>::new(), BTreeSet::new());
     for (account, notice) in recipients_of(runtime, notices).await? {
@@ -141,7 +147,7 @@ async fn schedule(
             }
         }
     }
-    let changes = Box::pin(changes_for(runtime, &candidates)).await?;
+    let changes = Box::pin(changes_for(runtime, &candidates, &spans)).await?;
     Box::pin(runtime.databases.change_push(&changes)).await?;
     Ok(postponed)
 }
@@ -175,6 +181,7 @@ async fn recipients_of<'a>(
 async fn changes_for(
     runtime: &Runtime,
     candidates: &[Candidate<'_>],
+    spans: &BTreeMap<ConversationId, Vec<Span>>,
 ) -> Result<Vec<(DeviceId, Change)>, Report> {
     let now_ms = clock::wall_ms();
     let interval_ms = runtime.config.push.interval_seconds.cast_signed() * 1_000;
@@ -185,28 +192,37 @@ async fn changes_for(
         members.extend(reason.map(|reason| member(one.device, reason)));
     }
     let positions = Positions::read(runtime, members).await?;
-    let (mut missed, mut members) = (Vec::new(), BTreeSet::new());
+    let (mut missed, mut wakes) = (Vec::new(), Vec::new());
     for one in candidates {
         let (device, message) = (one.device, one.notice.message);
         if positions.has_passed(device, message) {
             continue;
         }
         let reason = one.registration.reason;
-        let change = Change::Missed(Missed {
+        let change = Missed {
             message,
             stored_ms: one.notice.stored_ms,
             confirmed: reason.filter(|reason| positions.has_passed(device, *reason)),
             interval_ms,
-        });
-        if change.apply(one.registration.clone(), now_ms).as_ref() != Some(one.registration) {
-            members.insert(member(device, message));
-            missed.push((device, message, change));
+        };
+        if Change::Missed(change)
+            .apply(one.registration.clone(), now_ms)
+            .as_ref()
+            != Some(one.registration)
+        {
+            let spans = spans.get(&message.conversation).map_or(&[][..], Vec::as_slice);
+            wakes.push(Wake {
+                device,
+                message,
+                spans,
+            });
+            missed.push((device, change));
         }
     }
-    let muted = positions::muted(runtime, members).await?;
-    missed.retain(|(device, message, _)| !muted.contains(&member(device, *message)));
-    let changes = missed
-        .into_iter()
-        .map(|(device, _, change)| (device.clone(), change));
-    Ok(changes.collect())
+    let reasons = silence::reasons(runtime, &positions, &wakes).await?;
+    let mut changes = Vec::new();
+    for ((device, change), reason) in missed.into_iter().zip(reasons) {
+        changes.extend(reason.map(|message| (device.clone(), Change::Missed(Missed { message, ..change }))));
+    }
+    Ok(changes)
 }

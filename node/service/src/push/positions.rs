@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use tim_catalogue::Report;
+use tim_core::conversation::MemberState;
 use tim_core::id::{AccountId, ConversationId};
 use tim_core::push::MessageRef;
 use tim_node_runtime::Runtime;
@@ -41,8 +42,11 @@ impl<'a> Positions<'a> {
     }
 }
 
-/// Returns those of `members` that have muted their conversation. Leaves out conversations whose database is down.
-pub(super) async fn muted(runtime: &Runtime, members: BTreeSet<Member>) -> Result<BTreeSet<Member>, Report> {
+/// Returns the states of those `members` that have one. Leaves out conversations whose database is down.
+pub(super) async fn states(
+    runtime: &Runtime,
+    members: BTreeSet<Member>,
+) -> Result<BTreeMap<Member, MemberState>, Report> {
     let id = |(conversation, account): Member| MemberStateId {
         conversation,
         account,
@@ -50,8 +54,8 @@ pub(super) async fn muted(runtime: &Runtime, members: BTreeSet<Member>) -> Resul
     let ids: Vec<MemberStateId> = readable(runtime, members).into_iter().map(id).collect();
     let states = Box::pin(runtime.databases.member_states(&ids)).await?;
     let states = ids.into_iter().zip(states);
-    let muted = states.filter(|(_, state)| state.is_some_and(|state| state.muted.is_set));
-    Ok(muted.map(|(id, _)| (id.conversation, id.account)).collect())
+    let found = states.filter_map(|(id, state)| Some(((id.conversation, id.account), state?)));
+    Ok(found.collect())
 }
 
 fn readable(runtime: &Runtime, members: BTreeSet<Member>) -> Vec<Member> {

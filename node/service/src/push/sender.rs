@@ -2,7 +2,8 @@
 //!
 //! A wake stays due until its outcome is stored, so a crash can repeat it but cannot lose it.
 
-use super::positions::{self, Positions, member};
+use super::positions::{Positions, member};
+use super::silence::{self, Span, Wake};
 use super::{POLL, Push, obsolete};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -110,7 +111,7 @@ impl Sender {
     }
 }
 
-/// Returns the devices of delayed wakes that have caught up or muted the conversation in the meantime, or whose messages are erased.
+/// Returns the devices of delayed wakes that have caught up, muted or cleared in the meantime, or whose messages are erased.
 async fn needless(
     runtime: &Runtime,
     due: &[(DeviceId, Registration)],
@@ -123,17 +124,27 @@ async fn needless(
             && (pending.since_ms < stale_ms || pending.attempts > 0)
         {
             members.insert(member(device, reason));
-            delayed.push((device, reason, pending.has_other_conversations));
+            delayed.push((device, reason));
             if !pending.has_other_conversations && !runtime.databases.is_down(&reason.conversation.0) {
                 single.push((device, registration, reason));
             }
         }
     }
-    let positions = Positions::read(runtime, members.clone()).await?;
-    let muted = positions::muted(runtime, members).await?;
-    delayed.retain(|(device, reason, has_others)| {
-        positions.has_passed(device, *reason) || (!has_others && muted.contains(&member(device, *reason)))
-    });
+    let positions = Positions::read(runtime, members).await?;
+    delayed.retain(|(device, reason)| positions.has_passed(device, *reason));
+    let spans: Vec<_> = single.iter().map(|(.., reason)| [Span::since(*reason)]).collect();
+    let mut wakes = Vec::with_capacity(single.len());
+    for (&(device, _, message), spans) in single.iter().zip(&spans) {
+        wakes.push(Wake {
+            device,
+            message,
+            spans,
+        });
+    }
+    let reasons = Box::pin(silence::reasons(runtime, &positions, &wakes)).await?;
+    for (wake, reason) in wakes.iter().zip(reasons) {
+        delayed.extend(reason.is_none().then_some((wake.device, wake.message)));
+    }
     let erased = Box::pin(obsolete::erased(runtime, &positions, &single)).await?;
     Ok(delayed
         .into_iter()

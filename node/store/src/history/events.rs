@@ -1,8 +1,9 @@
 //! The replicated part of a history, which is ordered by `mid` and ID in every data centre.
 
 use sea_orm::{QueryResult, Value};
-use tim_core::conversation::{Entry, EntryKind, Windows};
+use tim_core::conversation::{Entry, EntryKind, Replica, Windows};
 use tim_core::id::{ConversationId, DataCenterNumber, Mid, Seq};
+use tim_core::inbox::Visibility;
 
 use super::HistoryQuery;
 use crate::error::StoreError;
@@ -23,6 +24,18 @@ pub(super) struct Filter {
     /// A list of `AND` clauses.
     text: String,
     values: Vec<Value>,
+    /// The lowest `mid`. It is apart from `text`, because an index scan uses only one lower bound.
+    lowest: i64,
+    /// Whether the oldest events come first.
+    is_forward: bool,
+}
+
+impl Filter {
+    /// Selects the events after `mid`, oldest first.
+    pub(super) fn start_after(&mut self, mid: Mid) {
+        self.lowest = self.lowest.max(signed(mid.0).saturating_add(1));
+        self.is_forward = true;
+    }
 }
 
 /// Returns the highest `mid` of an event that a query asks for.
@@ -37,8 +50,31 @@ pub(super) fn newest_mid(query: &HistoryQuery) -> Mid {
 }
 
 impl Transaction {
+    /// Returns the filter for the events that [`Visibility::shows`].
+    pub(super) async fn event_filter(
+        &self,
+        conversation: &ConversationId,
+        replica: &Replica,
+        visibility: &Visibility,
+    ) -> Result<Filter, StoreError> {
+        let mut filter = match &visibility.windows {
+            Some(windows) => self.window_filter(conversation, replica.base, windows).await?,
+            None => Filter::default(),
+        };
+        if let Some(cleared) = visibility.cleared.events() {
+            let gap = cleared.first_gap(&replica.arrived).unwrap_or(Mid::MAX);
+            filter.lowest = filter.lowest.max(signed(gap.0).saturating_add(1));
+            for limit in cleared.origins() {
+                filter.text.push_str(" AND ((e.mid & 255) <> ? OR e.mid > ?)");
+                let values = [i64::from(limit.origin().0), signed(limit.0)];
+                filter.values.extend(values.map(Value::from));
+            }
+        }
+        Ok(filter)
+    }
+
     /// Returns the filter for the events inside `windows`. `base` is the last entry from before replication.
-    pub(super) async fn window_filter(
+    async fn window_filter(
         &self,
         conversation: &ConversationId,
         base: Seq,
@@ -66,10 +102,11 @@ impl Transaction {
         let ends = windows
             .iter()
             .flat_map(|window| [window.after, window.until.unwrap_or(Seq(u64::MAX))]);
-        let values = std::iter::once(lowest).chain(ends.map(|seq| signed(seq.0)));
         Ok(Filter {
-            text: format!(" AND e.mid >= ? AND (1 = 0{inside})"),
-            values: values.map(Value::from).collect(),
+            text: format!(" AND (1 = 0{inside})"),
+            values: ends.map(|seq| Value::from(signed(seq.0))).collect(),
+            lowest,
+            is_forward: false,
         })
     }
 
@@ -98,14 +135,15 @@ impl Transaction {
              CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed), {KNOWN_COLUMNS} \
              FROM tim_event e {join} tim_message m ON m.slot = e.slot AND m.conversation = e.conversation \
              AND m.lane = {LANE} AND m.seq = e.content \
-             WHERE e.conversation = ? AND e.mid <= ? AND e.listed = 1 AND m.kind IN ({}, {}){} \
-             ORDER BY e.mid DESC, e.event DESC LIMIT ?",
+             WHERE e.conversation = ? AND e.mid <= ? AND e.mid >= ? AND e.listed = 1 AND m.kind IN ({}, {}){} \
+             ORDER BY e.mid {order}, e.event {order} LIMIT ?",
             EntryKind::Message.to_code(),
             EntryKind::RoomMessage.to_code(),
             filter.text,
+            order = if filter.is_forward { "ASC" } else { "DESC" },
             join = join(self.engine()),
         );
-        let mut values: Vec<Value> = vec![key.to_vec().into(), signed(up_to.0).into()];
+        let mut values: Vec<Value> = vec![key.to_vec().into(), signed(up_to.0).into(), filter.lowest.into()];
         values.extend(filter.values.iter().cloned());
         values.push(i64::from(allowance.entries).into());
         self.order_by_index().await?;

@@ -9,7 +9,7 @@ use tim_core::id::Seq;
 /// Places in the first piece; all the messages of a page are hardly ever farther apart.
 const FIRST_PLACES: u64 = 1_000;
 /// Most places in one piece: an engine looks through them in some ten milliseconds.
-const MOST_PLACES: u64 = 16_000;
+pub(super) const MOST_PLACES: u64 = 16_000;
 
 /// A way back through a conversation.
 #[derive(Debug)]
@@ -45,6 +45,11 @@ impl Walk {
         self.windows = windows.as_slice().to_vec();
     }
 
+    /// Skips everything up to `seq`.
+    pub(super) fn stop_at(&mut self, seq: Seq) {
+        self.nothing_until = self.nothing_until.max(seq);
+    }
+
     /// The place behind which the next piece begins, and its last; none at the beginning of the conversation.
     pub(super) fn next_piece(&mut self) -> Option<(Seq, Seq)> {
         let until = self.quiet.before(self.place);
@@ -66,13 +71,13 @@ impl Walk {
 
     /// Whether it is worth asking what may be passed over.
     pub(super) fn is_long(&self) -> bool {
-        !self.is_known && self.place > Seq(0)
+        !self.is_known && self.place > self.nothing_until
     }
 
     /// Takes what may be passed over.
     pub(super) fn know(&mut self, quiet: QuietRuns, nothing_until: Seq) {
         self.quiet = quiet;
-        self.nothing_until = nothing_until;
+        self.stop_at(nothing_until);
         self.is_known = true;
     }
 }

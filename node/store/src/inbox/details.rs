@@ -1,8 +1,8 @@
 //! The details of the conversations on one page of the list.
 
-use tim_core::conversation::{Entry, MemberState, Room, RoomMember};
+use tim_core::conversation::{Entry, MemberState, QuietRuns, Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
-use tim_core::inbox::{Relationship, Scan, Summary};
+use tim_core::inbox::{Mentions, Relationship, Scan, Summary};
 use tim_core::placement;
 
 use super::recent::Recent;
@@ -49,13 +49,19 @@ pub struct InboxDetails<P> {
     pub own_read: Mid,
     /// The peer's read position.
     pub peer_read: Mid,
-    /// The room and the account's row, if it is a member.
+    /// The room and the account's row, if it is a member or invited.
     pub membership: Option<(Room, RoomMember)>,
     /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
     pub unread: u32,
+    /// See [`Scan::mentions`].
+    pub mentions: u32,
+    /// Whether the account has hidden the conversation, and nothing has put it back on the list.
+    pub is_hidden: bool,
+    /// The account that has invited this one, if the invitation is open and its entry still exists.
+    pub inviter: Option<AccountId>,
     /// The preview, if there is one.
     pub preview: Option<Preview<P>>,
-    /// The time of the preview. Without one, that of the account's join or of the conversation's first entry.
+    /// The time of the preview. Without one, that of the account's join or invitation, or of the conversation's first entry.
     pub timestamp_ns: i64,
 }
 
@@ -78,6 +84,27 @@ impl Target<'_> {
     }
 }
 
+fn is_invited(membership: Option<&(Room, RoomMember)>) -> bool {
+    membership.is_some_and(|(_, member)| member.standing.is_invited())
+}
+
+/// Returns the scan of a conversation. In a room, only a member sees any message.
+fn scan(
+    account: &AccountId,
+    state: MemberState,
+    summary: &Summary,
+    membership: Option<&(Room, RoomMember)>,
+) -> Scan {
+    let scan = |trimmed| Scan::new(account.clone(), state, trimmed, summary.head);
+    match (summary.relationship, membership) {
+        (Relationship::Direct(_), _) => scan(summary.trimmed),
+        (_, Some((room, member))) if member.standing.is_member() => {
+            scan(summary.trimmed).in_room(room.quiet.clone(), &member.windows, room.settings.history_hidden)
+        }
+        _ => scan(summary.head).in_room(QuietRuns::default(), &Windows::default(), true),
+    }
+}
+
 impl Database {
     /// Loads the details of a page. `reduce` turns each preview into a small value as soon as it is read, so that large
     /// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
@@ -89,10 +116,13 @@ impl Database {
         account: &AccountId,
         queries: &[(InboxQuery, Epoch)],
         reduce: fn(&Entry) -> Option<P>,
+        is_mention: Mentions,
     ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
-                let details = transaction.inbox_details(account, queries, reduce).await?;
+                let details = transaction
+                    .inbox_details(account, queries, reduce, is_mention)
+                    .await?;
                 Ok((transaction, details))
             })
         })
@@ -106,6 +136,7 @@ impl Transaction {
         account: &AccountId,
         queries: &[(InboxQuery, Epoch)],
         reduce: fn(&Entry) -> Option<P>,
+        is_mention: Mentions,
     ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
         let uses: Vec<_> = queries
             .iter()
@@ -134,16 +165,14 @@ impl Transaction {
         let replicas = self.replicas_of(&replicated).await?;
         let mut recents = Vec::with_capacity(targets.len());
         for (index, target) in targets.iter().enumerate() {
-            let Summary { trimmed, head, .. } = target.query.summary;
-            let mut scan = Scan::new(account.clone(), states[index][0], trimmed, head);
-            if let Some((room, member)) = &memberships[index] {
-                scan = scan.in_room(room.quiet.clone(), &member.windows, room.settings.history_hidden);
-            }
+            let membership = memberships[index].as_ref();
+            let scan = scan(account, states[index][0], &target.query.summary, membership);
             let base = replicas.get(&index).map_or(Seq(0), |replica| replica.base);
-            recents.push(Recent::new(target, scan, base, reduce));
+            recents.push(Recent::new(target, scan.with_mentions(is_mention), base, reduce));
         }
         self.scan_recent(&mut recents).await?;
         let timestamps = self.inbox_timestamps(&recents, &memberships).await?;
+        let joins = self.joins_of_hidden(&recents, &memberships).await?;
         let mut details: Vec<_> = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| None))
@@ -151,17 +180,60 @@ impl Transaction {
         for (index, (recent, membership)) in recents.into_iter().zip(memberships).enumerate() {
             let ([own, peer], key, replica) = (&states[index], &recent.target.key, replicas.get(&index));
             let if_late = replica.filter(|_| recent.scan.has_late_message());
+            let invitation = self.invitation(recent.target, membership.as_ref()).await?;
+            let preview_ns = recent.preview.as_ref().map_or(0, |preview| preview.timestamp_ns);
+            let is_back = is_invited(membership.as_ref()) || preview_ns.max(joins[index]) > own.hidden_ns;
             details[recent.target.index] = Ok(Some(InboxDetails {
                 own: *own,
                 own_read: self.read_position(key, own, if_late).await?,
                 peer_read: self.read_position(key, peer, replica).await?,
                 membership,
                 unread: recent.scan.unread(),
+                mentions: recent.scan.mentions(),
+                is_hidden: recent.scan.is_hidden() && !is_back,
                 preview: recent.preview,
-                timestamp_ns: timestamps[index],
+                timestamp_ns: invitation
+                    .as_ref()
+                    .map_or(timestamps[index], |entry| entry.timestamp_ns),
+                inviter: invitation
+                    .map(|entry| entry.sender)
+                    .filter(|sender| !sender.is_reserved()),
             }));
         }
         Ok(details)
+    }
+
+    /// Returns the entry of the account's open invitation.
+    async fn invitation(
+        &self,
+        target: &Target<'_>,
+        membership: Option<&(Room, RoomMember)>,
+    ) -> Result<Option<Entry>, StoreError> {
+        match membership.filter(|_| is_invited(membership)) {
+            Some((_, member)) => self.entry_at(&target.query.conversation, member.invited_at).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Returns when the account last joined each hidden room, and 0 for the other conversations.
+    async fn joins_of_hidden<P: Send + Sync>(
+        &self,
+        recents: &[Recent<'_, P>],
+        memberships: &[Option<(Room, RoomMember)>],
+    ) -> Result<Vec<i64>, StoreError> {
+        let join = |index: usize| {
+            let window = memberships[index].as_ref()?.1.windows.as_slice().last()?;
+            recents[index]
+                .scan
+                .is_hidden()
+                .then_some((index, window.after.next()))
+        };
+        let joins: Vec<_> = (0..recents.len()).filter_map(join).collect();
+        let mut timestamps = vec![0; recents.len()];
+        for (index, timestamp_ns) in self.timestamps_at(recents, &joins).await? {
+            timestamps[index] = timestamp_ns;
+        }
+        Ok(timestamps)
     }
 
     /// Returns each [`InboxDetails::timestamp_ns`].
@@ -257,7 +329,7 @@ impl Transaction {
         for (index, member) in self.members_by(member_keys, key_of).await? {
             memberships[index] = rooms[index]
                 .take()
-                .filter(|_| member.standing.is_member())
+                .filter(|_| member.standing.is_member() || member.standing.is_invited())
                 .map(|room| (room, member));
         }
         Ok(memberships)

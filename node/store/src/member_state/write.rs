@@ -36,7 +36,7 @@ pub enum MemberStateOutcome {
     },
     /// The conversation has never had an entry. Nothing was written.
     NoConversation,
-    /// The read position lies beyond the conversation's newest entry. Nothing was written.
+    /// A position lies beyond the conversation's newest entry. Nothing was written.
     BeyondNewest,
 }
 
@@ -44,16 +44,16 @@ pub enum MemberStateOutcome {
 #[derive(Debug, Clone, Copy)]
 struct Newest {
     head: Seq,
-    /// The highest timestamp, if the conversation is replicated.
-    event_ns: Option<i64>,
+    timestamp_ns: i64,
+    is_replicated: bool,
 }
 
 impl Newest {
     fn decode(row: &QueryResult) -> Result<(usize, Self), DbErr> {
-        let timestamp_ns = row.try_get_by_index::<i64>(2)?;
         let newest = Self {
             head: Seq(read::number(row, 1)?),
-            event_ns: read::is_replicated(row, 3)?.then_some(timestamp_ns),
+            timestamp_ns: row.try_get_by_index(2)?,
+            is_replicated: read::is_replicated(row, 3)?,
         };
         Ok((read::place(row, 0)?, newest))
     }
@@ -62,13 +62,14 @@ impl Newest {
     fn covers(self, mid: Mid) -> bool {
         match mid.as_seq() {
             Some(seq) => seq <= self.head,
-            None => mid <= Mid::MAX && self.event_ns.is_some_and(|newest| mid.timestamp_ns() <= newest),
+            None => mid <= Mid::MAX && self.is_replicated && mid.timestamp_ns() <= self.timestamp_ns,
         }
     }
 }
 
 /// An update to one state.
 #[derive(Debug, Clone, Copy)]
+#[allow(clippy::large_enum_variant, reason = "it lives for one transaction")]
 enum Update {
     /// A request, and the time in Unix milliseconds.
     Local(MemberStateChange, i64),
@@ -87,13 +88,15 @@ impl Update {
             (Self::Foreign(state), _) => before.merge(state),
             (Self::Local(..), None) => return MemberStateOutcome::NoConversation,
             (Self::Local(change, now_ms), Some(newest)) => {
-                if change
-                    .read
-                    .is_some_and(|mid| mid > before.read && !newest.covers(mid))
+                let is_beyond =
+                    |mid: Option<Mid>, held: Mid| mid.is_some_and(|mid| mid > held && !newest.covers(mid));
+                if is_beyond(change.read, before.read)
+                    || is_beyond(change.clear, before.cleared.end())
+                    || is_beyond(change.hide, before.hidden.end())
                 {
                     return MemberStateOutcome::BeyondNewest;
                 }
-                before.changed_by(change, arrived, now_ms)
+                before.changed_by(change, arrived, newest.timestamp_ns, now_ms)
             }
         };
         let receipt = ((before.read, before.seen) != (after.read, after.seen)).then_some(after.read);
@@ -277,10 +280,9 @@ impl Transaction {
             let [conversation, account] = &item.wanted.keys;
             let keys = [conversation, account];
             let place = place(&MEMBER_STATE, &keys);
-            let sealed = match state.fields() {
-                (first, None) => self.database.encrypt(place, &(item.id, first))?,
-                fields => self.database.encrypt(place, &(item.id, fields))?,
-            };
+            let id = postcard::to_stdvec(item.id);
+            let id = id.map_err(|_| self.database.corrupt(&MEMBER_STATE, "encoding failed"))?;
+            let sealed = self.database.seal(place, &[id, state.encode()].concat())?;
             let rows = if version == 0 { &mut new } else { &mut existing };
             rows.push(vec![
                 Cell::Number(i64::from(item.wanted.slot.0)),

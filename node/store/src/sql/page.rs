@@ -26,6 +26,8 @@ pub(crate) enum Reading {
     Delivery,
     /// Messages, newest first.
     History,
+    /// Messages, oldest first.
+    Forward,
 }
 
 /// A part of a conversation.
@@ -83,10 +85,11 @@ impl Reading {
         );
         match self {
             Self::Delivery => format!("{within} ORDER BY m.seq LIMIT ?"),
-            Self::History => format!(
-                "{within} AND m.kind IN ({}, {}) ORDER BY m.seq DESC LIMIT ?",
+            Self::History | Self::Forward => format!(
+                "{within} AND m.kind IN ({}, {}) ORDER BY m.seq{} LIMIT ?",
                 EntryKind::Message.to_code(),
-                EntryKind::RoomMessage.to_code()
+                EntryKind::RoomMessage.to_code(),
+                if self == Self::History { " DESC" } else { "" },
             ),
         }
     }

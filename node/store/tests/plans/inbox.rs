@@ -1,11 +1,12 @@
 //! The conversation list.
 
-use tim_core::id::{AccountId, ConversationId};
-use tim_store::{Database, InboxQuery};
+use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_core::inbox::Visibility;
+use tim_store::{Database, HistoryQuery, InboxQuery, PositionQuery};
 
 use crate::support::EPOCH;
 
-/// Lists one conversation that has messages.
+/// Lists one conversation that has messages, and opens it at its first one.
 pub(crate) async fn list(database: &Database, account: &AccountId, conversation: ConversationId) {
     let list = database.inbox_list(EPOCH, account, None).await.unwrap();
     database.inbox_list(EPOCH, account, Some(&list)).await.unwrap();
@@ -19,7 +20,24 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
         has_open_request: true,
     };
     let details = database
-        .inbox_details(account, &[(query, EPOCH)], |_| Some(()))
+        .inbox_details(account, &[(query, EPOCH)], |_| Some(()), |_, _| false)
         .await;
     assert!(details.unwrap().remove(0).unwrap().unwrap().preview.is_some());
+    let query = HistoryQuery {
+        conversation,
+        epoch: EPOCH,
+        up_to: None,
+        not_after_ns: None,
+        limit: 2,
+        max_bytes: usize::MAX,
+    };
+    let everything = Visibility::all();
+    let page = database.visible_history(query, &everything, Some(Mid(0))).await;
+    assert!(!page.unwrap().0.is_empty());
+    let query = PositionQuery {
+        conversation,
+        epoch: EPOCH,
+        account: account.clone(),
+    };
+    database.reading_positions(&[query]).await.unwrap();
 }

@@ -99,9 +99,12 @@ async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetail
         };
         queries.push((query, EPOCH));
     }
-    let details = database.inbox_details(&pairs[0].other, &queries, |entry| {
-        Some(String::from_utf8_lossy(&entry.body[..entry.body.len().min(5)]).into_owned())
-    });
+    let details = database.inbox_details(
+        &pairs[0].other,
+        &queries,
+        |entry| Some(String::from_utf8_lossy(&entry.body[..entry.body.len().min(5)]).into_owned()),
+        |_, _| false,
+    );
     details.await.unwrap().into_iter().map(Result::unwrap).collect()
 }
 
@@ -119,7 +122,7 @@ async fn change(database: &Database, pair: &Pair, account: &AccountId, read: Mid
     let change = MemberStateChange {
         read: Some(read),
         pinned: Some(true),
-        muted: None,
+        ..MemberStateChange::default()
     };
     database
         .change_member_states(&[((id, change), EPOCH)], 1)

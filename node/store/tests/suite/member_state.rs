@@ -3,18 +3,20 @@
 use bytes::Bytes;
 use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_core::inbox::Visibility;
 use tim_store::replication::{OwedKind, Subject};
-use tim_store::{MemberStateId, MemberStateOutcome};
+use tim_store::{HistoryQuery, MemberStateId, MemberStateOutcome};
 
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
-use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine};
+use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, on_every_engine};
 
 on_every_engine!(
     batch_of_changes_is_validated_and_applied_in_order,
     concurrent_first_changes_are_both_kept,
     receipts_are_paged_and_list_current_members_only,
     states_converge_between_data_centers_and_are_relayed_once,
+    history_pages_both_ways_past_cleared_messages_but_keeps_late_ones,
 );
 
 pub(crate) fn id(conversation: ConversationId, account: &AccountId) -> MemberStateId {
@@ -239,5 +241,69 @@ async fn states_converge_between_data_centers_and_are_relayed_once(engine: Engin
     for site in [&east, &west] {
         let state = state(site, &bob).await.unwrap();
         assert_eq!((state.read, state.pinned.is_set), (newest, true));
+    }
+}
+
+/// Returns the first letter of each message that an account sees, oldest first. Both directions must agree.
+async fn visible(site: &Site, id: &MemberStateId) -> String {
+    let visibility = Visibility::all().without(state(site, id).await.unwrap_or_default().cleared);
+    let mut found = [Vec::new(), Vec::new()];
+    for (found, mut after) in found.iter_mut().zip([Some(Mid(0)), None]) {
+        let mut query = HistoryQuery {
+            limit: 2,
+            ..site.newest(id.conversation)
+        };
+        loop {
+            let page = site.database.visible_history(query, &visibility, after).await;
+            let (entries, is_cut) = page.unwrap();
+            assert!(entries.iter().all(|entry| visibility.shows(entry)));
+            found.extend(entries.iter().map(|entry| char::from(entry.body[0])));
+            let Some(last) = entries.last().filter(|_| is_cut) else {
+                break;
+            };
+            (after, query.up_to) = (after.map(|_| last.mid()), Some(Mid(last.mid().0 - 1)));
+        }
+    }
+    assert!(found[0].iter().eq(found[1].iter().rev()), "{found:?}");
+    found[0].iter().collect()
+}
+
+async fn history_pages_both_ways_past_cleared_messages_but_keeps_late_ones(engine: Engine) {
+    let databases = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
+    let pair = Pair::new("alice", "bob");
+    let older = [&b"a"[..], &[b'b'; 20_000], b"c"].map(|text| pair.message(text));
+    let open = async |fresh, own, peer| {
+        let site = Site::open(fresh, own).await;
+        pair.befriend(&site.database).await;
+        append_one(&site.database, pair.batch(2, older.to_vec())).await;
+        site.replicating(&[peer])
+    };
+    let (east, west) = (open(&databases[0], 1, 2).await, open(&databases[1], 2, 1).await);
+    let bob = id(pair.id, &pair.other);
+    let clear = async |mid| {
+        let clear = MemberStateChange {
+            clear: Some(mid),
+            ..MemberStateChange::default()
+        };
+        change(&east, vec![(bob.clone(), clear)]).await;
+    };
+    west.send(pair.message(b"d")).await;
+    west.ship(&east).await;
+    let late = west.send(pair.message(b"e")).await.mid();
+    let mut newest = east.send(pair.message(b"f")).await.mid();
+    assert_eq!(visible(&east, &bob).await, "abcdf");
+    clear(Mid(3)).await;
+    assert_eq!(visible(&east, &bob).await, "bcdf");
+    while newest < late {
+        newest = east.send(pair.message(b"f")).await.mid();
+    }
+    east.send(pair.message(b"g")).await;
+    clear(newest).await;
+    assert_eq!(visible(&east, &bob).await, "g");
+    west.ship(&east).await;
+    east.ship(&west).await;
+    ship_states(&east, &west).await;
+    for site in [&east, &west] {
+        assert_eq!(visible(site, &bob).await, "eg");
     }
 }

@@ -6,7 +6,7 @@ use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request};
-use crate::support::people::{OPEN, People};
+use crate::support::people::{OPEN, People, to_room};
 use crate::support::raw::Raw;
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
@@ -157,6 +157,57 @@ async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woke
     cluster.extra = config(&receiver, 0);
     cluster.run_all().await;
     assert_eq!(settled(&cluster, &receiver, 0).await, ["in-a-room", "offline"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn mention_passes_a_mute_unless_it_is_cleared() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    let config = |delay_millis| {
+        format!(
+            "{SESSIONS}[push]\ndelay_millis = {delay_millis}\n{}",
+            receiver.config()
+        )
+    };
+    cluster.extra = config(60_000);
+    cluster.run_all().await;
+    let mut people = People::online_at(cluster, &["carol", "named", "unnamed", "clears"]).await;
+    let room = people.room("carol", OPEN).await;
+    for name in ["named", "unnamed", "clears"] {
+        people.join(name, &room).await;
+        let mute = TimRequest {
+            muted: Some(name != "clears"),
+            ..in_room(op::PREFERENCES, &room)
+        };
+        people.at(name).call(mute).await;
+        register(&people.cluster, &receiver, name, name).await;
+    }
+    let (mentioned, mut mid) = ([people.id("named"), people.id("clears")].join(","), None);
+    // The mention is neither the first nor the last message of its notice.
+    for (text, mentions) in [("one", None), ("two", Some(mentioned)), ("three", None)] {
+        let message = TimMessage {
+            extend: mentions.map(|list| [(message::MENTIONS.to_owned(), list)].into()),
+            ..to_room(&room, operation::NORMAL, text)
+        };
+        people.at("carol").send_struct(Command::Message, &message).await;
+        mid = loop {
+            let echo = people.at("carol").message().await;
+            if echo.data_string.as_deref() == Some(text) {
+                break echo.mid;
+            }
+        };
+    }
+    let clear = TimRequest {
+        mid,
+        ..in_room(op::CLEAR_HISTORY, &room)
+    };
+    people.at("clears").call(clear).await;
+
+    let mut cluster = people.cluster;
+    cluster.kill(0);
+    cluster.extra = config(0);
+    cluster.run_all().await;
+    assert_eq!(settled(&cluster, &receiver, 0).await, ["named"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+mod inbox;
 mod messenger;
 
 use crate::support::TestCluster;

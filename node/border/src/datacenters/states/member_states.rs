@@ -66,11 +66,10 @@ pub(crate) async fn merge(
 
 /// Notifies the accounts whose preferences have changed. The origin's own event usually arrives before the state does.
 async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutcome)>) {
-    let preferences = |state: MemberState| (state.pinned.is_set, state.muted.is_set);
     let mut changed: BTreeMap<&AccountId, Vec<ConversationId>> = BTreeMap::new();
     for (id, outcome) in outcomes {
         if let MemberStateOutcome::Applied { before, after, .. } = outcome
-            && preferences(before) != preferences(after)
+            && before.differs_in_view(&after)
         {
             changed.entry(&id.account).or_default().push(id.conversation);
         }

@@ -149,7 +149,7 @@ impl Server {
             if let Some(position) = receipt {
                 self.0.service.notify_read(&id.account, &chat, position);
             }
-            if (before.pinned, before.muted) != (after.pinned, after.muted) {
+            if before.differs_in_view(&after) {
                 self.0.service.notify_own_change(&id.account, &chat);
             }
         }

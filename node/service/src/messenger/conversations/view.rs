@@ -41,12 +41,17 @@ pub(super) fn conversation(
     candidate: &Candidate<'_>,
     details: InboxDetails<TimMessage>,
 ) -> Option<TimConversation> {
+    if details.is_hidden {
+        return None;
+    }
     let position = |mid: Mid| Some(mid.0.cast_signed()).filter(|mid| *mid > 0);
     let common = TimConversation {
         timestamp: details.timestamp_ns,
         preview: details.preview.map(|preview| preview.content),
         unread: details.unread.cast_signed(),
+        mentions: Some(details.mentions.cast_signed()).filter(|count| *count > 0),
         read_mid: position(details.own_read),
+        cleared_mid: position(details.own.cleared.end()),
         pinned: details.own.pinned.is_set,
         muted: details.own.muted.is_set,
         encrypted: candidate.summary.is_encrypted.then_some(true),
@@ -66,11 +71,16 @@ pub(super) fn conversation(
         }
         Listed::Room(id) => {
             let (room, member) = details.membership?;
+            let is_invited = member.standing.is_invited();
             Some(TimConversation {
                 room: Some(id.to_string()),
                 topic: room.profile.topic.as_deref().map(shortened),
                 members: Some(room.members.cast_signed()),
-                moderator: Some(room.rank(&member.account) >= Rank::Manager),
+                moderator: Some(!is_invited && room.rank(&member.account) >= Rank::Manager),
+                announcement: room.settings.announcement.then_some(true),
+                invited: is_invited.then_some(true),
+                invited_by: details.inviter.map(|inviter| inviter.to_string()),
+                read_mid: common.read_mid.filter(|_| !is_invited),
                 closed: Some(room.settings.closed),
                 history_hidden: Some(room.settings.history_hidden),
                 muted_until: Some(member.muted_until_ms.saturating_mul(1_000_000)).filter(|until| *until > 0),

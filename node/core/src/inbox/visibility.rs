@@ -1,0 +1,80 @@
+//! Which messages of a conversation an account may read. Every path that returns a message to an account applies this.
+
+use crate::conversation::{Entry, Prefix, Room, RoomMember, Windows};
+use crate::id::{Mid, Seq};
+
+/// Where a page of history starts, and in which direction it runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HistoryRange {
+    /// Newest first.
+    Back {
+        /// The highest `mid` to return.
+        up_to: Option<Mid>,
+        /// The latest timestamp to return, in Unix nanoseconds.
+        not_after_ns: Option<i64>,
+    },
+    /// The messages after this `mid`, oldest first.
+    After(Mid),
+}
+
+impl HistoryRange {
+    /// Returns the messages up to a `mid` inclusive, or all of them, newest first.
+    #[must_use]
+    pub fn up_to(up_to: Option<Mid>) -> Self {
+        let not_after_ns = None;
+        Self::Back { up_to, not_after_ns }
+    }
+}
+
+/// The messages that an account may read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Visibility {
+    /// The readable ranges of the log, unless all of it is readable.
+    pub windows: Option<Windows>,
+    /// The messages that the account has cleared.
+    pub cleared: Prefix,
+}
+
+impl Visibility {
+    /// Shows everything.
+    #[must_use]
+    pub fn all() -> Self {
+        Self::default()
+    }
+
+    /// Shows the entries after `seq`.
+    #[must_use]
+    pub fn after(seq: Seq) -> Self {
+        let mut windows = Windows::default();
+        windows.open(seq);
+        Self::within((seq > Seq(0)).then_some(windows))
+    }
+
+    /// Shows everything, or only the periods of membership if the room hides its history.
+    #[must_use]
+    pub fn of(room: &Room, member: &RoomMember) -> Self {
+        Self::within(room.settings.history_hidden.then(|| member.windows.clone()))
+    }
+
+    /// Shows the entries inside `windows`, or all of them.
+    #[must_use]
+    pub fn within(windows: Option<Windows>) -> Self {
+        Self {
+            windows,
+            cleared: Prefix::default(),
+        }
+    }
+
+    /// Also leaves out the cleared messages.
+    #[must_use]
+    pub fn without(self, cleared: Prefix) -> Self {
+        Self { cleared, ..self }
+    }
+
+    /// Returns whether the account may read an entry.
+    #[must_use]
+    pub fn shows(&self, entry: &Entry) -> bool {
+        let is_inside = self.windows.as_ref().is_none_or(|all| all.contains(entry.seq));
+        is_inside && !self.cleared.contains(entry.mid())
+    }
+}

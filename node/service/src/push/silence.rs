@@ -1,0 +1,145 @@
+//! Decides which missed messages may wake an account that has muted their conversation or cleared its history.
+
+use super::positions::{self, Positions, member};
+use crate::mentions::Mentioned;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry as Slot;
+use tim_catalogue::Report;
+use tim_core::conversation::{MemberState, Window, Windows};
+use tim_core::id::{AccountId, ConversationId, Mid, Seq};
+use tim_core::inbox::{HistoryRange, Visibility};
+use tim_core::push::{MessageRef, Notice};
+use tim_node_runtime::Runtime;
+use tim_store::push::DeviceId;
+
+/// The most messages that are examined per conversation and check: so many pages of so many.
+const PAGES_MAX: usize = 4;
+const PAGE_MESSAGES: u32 = 500;
+
+/// The messages `(after, until]` of one sender, or of all.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Span {
+    sender: Option<AccountId>,
+    after: Seq,
+    until: Seq,
+}
+
+impl Span {
+    /// Returns the messages that a notice stands for.
+    pub(super) fn of(notice: &Notice, checked: Option<Seq>) -> Self {
+        let until = notice.message.seq;
+        Self {
+            sender: Some(notice.sender.clone()),
+            after: checked.unwrap_or(Seq(until.0.saturating_sub(1))),
+            until,
+        }
+    }
+
+    /// Returns a message and all later ones.
+    pub(super) fn since(message: MessageRef) -> Self {
+        Self {
+            sender: None,
+            after: Seq(message.seq.0.saturating_sub(1)),
+            until: Seq(u64::MAX),
+        }
+    }
+
+    fn includes(&self, message: &Message) -> bool {
+        let is_sender = self
+            .sender
+            .as_ref()
+            .is_none_or(|sender| *sender == message.sender);
+        is_sender && self.after < message.seq && message.seq <= self.until
+    }
+}
+
+/// A device that has missed `message`, and the messages that may wake it in its place.
+pub(super) struct Wake<'a> {
+    pub(super) device: &'a DeviceId,
+    pub(super) message: MessageRef,
+    pub(super) spans: &'a [Span],
+}
+
+/// What the decision needs of a stored message.
+struct Message {
+    seq: Seq,
+    mid: Mid,
+    sender: AccountId,
+    mentioned: Option<Mentioned>,
+}
+
+/// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation, mentions the account.
+/// Messages are read only for an account that has muted or cleared, and once per conversation.
+pub(super) async fn reasons(
+    runtime: &Runtime,
+    positions: &Positions<'_>,
+    wakes: &[Wake<'_>],
+) -> Result<Vec<Option<MessageRef>>, Report> {
+    let members = wakes.iter().map(|wake| member(wake.device, wake.message));
+    let states = positions::states(runtime, members.collect()).await?;
+    let (mut read, mut reasons) = (BTreeMap::new(), Vec::with_capacity(wakes.len()));
+    for &Wake {
+        device,
+        message,
+        spans,
+    } in wakes
+    {
+        let may_silence =
+            |state: &&MemberState| state.muted.is_set || message.seq <= state.cleared.last_seq();
+        let Some(state) = states.get(&member(device, message)).filter(may_silence) else {
+            reasons.push(Some(message));
+            continue;
+        };
+        let conversation = message.conversation;
+        let messages = match read.entry((conversation, spans)) {
+            Slot::Occupied(slot) => slot.into_mut(),
+            Slot::Vacant(slot) => slot.insert(messages_in(runtime, &conversation, spans).await?),
+        };
+        let is_audible = |one: &&Message| {
+            let mentions = |mentioned: &Mentioned| mentioned.includes(&device.account);
+            (!state.muted.is_set || one.mentioned.as_ref().is_some_and(mentions))
+                && one.sender != device.account
+                && !state.cleared.contains(one.mid)
+        };
+        let audible = messages.iter().rev().filter(is_audible);
+        let mut audible = audible.map(|one| MessageRef {
+            conversation,
+            seq: one.seq,
+        });
+        reasons.push(audible.find(|reason| !positions.has_passed(device, *reason)));
+    }
+    Ok(reasons)
+}
+
+/// Returns the messages in `spans`, oldest first.
+async fn messages_in(
+    runtime: &Runtime,
+    conversation: &ConversationId,
+    spans: &[Span],
+) -> Result<Vec<Message>, Report> {
+    let window = Window {
+        after: spans.iter().map(|span| span.after).min().unwrap_or_default(),
+        until: spans.iter().map(|span| span.until).max(),
+    };
+    let visibility = Visibility::within(Some(Windows::from_stored(vec![window])));
+    let (mut messages, mut after) = (Vec::new(), Mid(0));
+    for _ in 0..PAGES_MAX {
+        let (databases, range) = (&runtime.databases, HistoryRange::After(after));
+        let page = databases.visible_history(conversation, &visibility, range, PAGE_MESSAGES, usize::MAX);
+        let (entries, is_cut) = page.await?;
+        for entry in entries {
+            after = entry.mid();
+            messages.push(Message {
+                seq: entry.seq,
+                mid: entry.mid(),
+                mentioned: Mentioned::by(&entry),
+                sender: entry.sender,
+            });
+        }
+        if !is_cut {
+            break;
+        }
+    }
+    messages.retain(|message| spans.iter().any(|span| span.includes(message)));
+    Ok(messages)
+}
