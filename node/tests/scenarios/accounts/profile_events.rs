@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use std::time::Duration;
 use tim_wire::extension::event;
@@ -27,7 +28,8 @@ async fn room_request(client: &mut Raw, rtype: i32, node: &str) {
     let request = TimReq {
         rtype: Some(rtype),
         node: Some(node.to_owned()),
-        req_int: Some(crate::support::people::OPEN),
+        req_int: Some(OPEN),
+        req_str: Some(String::new()),
         ..TimReq::default()
     };
     client.send_struct(Command::Business, &request).await;
