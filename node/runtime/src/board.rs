@@ -40,6 +40,8 @@ pub enum Place {
     Issuer,
     /// Somebody outside who is told of events: which address.
     Webhook(&'static str),
+    /// The endpoint that moderates messages.
+    SendHook,
     /// A push provider, or one Web Push service.
     Push(String),
     /// The external presence store.
@@ -105,6 +107,7 @@ impl fmt::Display for Place {
             Self::UserAnswer => formatter.write_str("answer of the database of users"),
             Self::Issuer => formatter.write_str("issuer of tokens"),
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
+            Self::SendHook => formatter.write_str("send hook"),
             Self::Push(service) => write!(formatter, "push service {service}"),
             Self::Attachments => formatter.write_str("attachment store"),
             Self::Presence => formatter.write_str("presence store"),

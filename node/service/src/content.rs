@@ -11,8 +11,8 @@ use tim_core::id::MessageKey;
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, KEY_EPOCH,
-    REACTION, REACTION_BYTES_MAX, REPLY_TO, TRUNCATED,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, INCOMPLETE,
+    KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO, TRUNCATED,
 };
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
 
@@ -91,6 +91,7 @@ fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
         ATTACHMENT_SIZE,
         CONTENT_WITHHELD,
         TRUNCATED,
+        INCOMPLETE,
     ] {
         extend.remove(key);
     }
@@ -98,6 +99,9 @@ fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
         return Err(Error::Invalid(format!(
             "message.extend: {ATTACHMENT} is valid only with odType 1"
         )));
+    }
+    if let Some(list) = extend.get(MENTIONS).filter(|_| message.od_type == NORMAL) {
+        crate::mentions::validate(list)?;
     }
     let is_mid = |text: &str| {
         text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<i64>().is_ok_and(|mid| mid > 0)
@@ -173,6 +177,7 @@ mod tests {
             (ATTACHMENT_SIZE, "1"),
             (CONTENT_WITHHELD, "1"),
             (TRUNCATED, "1"),
+            (INCOMPLETE, "1"),
             ("own", "1"),
         ];
         for (od_type, kept) in [

@@ -1,9 +1,11 @@
-//! HTTP requests to external services: webhook endpoints, token issuers and the login callback.
+//! HTTP requests to external services: webhook endpoints, the send hook, token issuers and the login callback.
 
 use bytes::Bytes;
 use hyper::Request;
 use std::time::Duration;
 use tim_http::{Client, Options, Proxies, Response, Roots};
+
+const IDLE_CONNECTIONS: usize = 4;
 
 /// An HTTP client with a timeout, whose errors are texts for reports. Cloning is cheap.
 #[derive(Debug, Clone)]
@@ -15,8 +17,16 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     pub(crate) fn new(timeout: Duration) -> Self {
-        // The request's own timeout expires first, and has the clearer message.
-        let options = Options::new(Proxies::from_env(), Roots::system(), 2 * timeout);
+        Self::with_idle_connections(timeout, IDLE_CONNECTIONS)
+    }
+
+    /// A client that keeps enough connections open for `count` concurrent requests.
+    pub(crate) fn with_idle_connections(timeout: Duration, count: usize) -> Self {
+        let options = Options {
+            idle_connections_max: count,
+            // The request's own timeout expires first, and has the clearer message.
+            ..Options::new(Proxies::from_env(), Roots::system(), 2 * timeout)
+        };
         let client = Client::new(options).map_err(|error| error.reason());
         Self { client, timeout }
     }

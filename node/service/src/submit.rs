@@ -3,10 +3,12 @@
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::moderate::{Subject, Unmoderated};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::transient::Relay;
-use tim_core::conversation::Refusal;
+use std::sync::Arc;
+use tim_core::conversation::{Entry, Refusal};
 use tim_core::id::{Mid, RoomId};
 use tim_core::submit;
 
@@ -14,6 +16,8 @@ use tim_core::submit;
 #[derive(Debug)]
 pub enum Prepared {
     Store(Draft),
+    /// The send hook must see it first.
+    Moderate(Box<Unmoderated>),
     Relay(Relay),
 }
 
@@ -34,6 +38,10 @@ impl Service {
     pub async fn submit(&self, principal: &Principal, command: Command) -> Result<Outcome, Error> {
         match Box::pin(self.prepare(principal, command)).await? {
             Prepared::Store(draft) => Box::pin(self.commit(draft)).await,
+            Prepared::Moderate(unmoderated) => {
+                let draft = self.call_send_hook(unmoderated, None).await?;
+                Box::pin(self.commit(draft)).await
+            }
             Prepared::Relay(relay) => {
                 let route = Box::pin(self.route(principal, &relay)).await?;
                 self.relay(principal, relay, &route);
@@ -51,6 +59,10 @@ impl Service {
             Box::pin(self.accounts.require(&principal.account)).await?;
         }
         self.limit_unsolicited(principal, &command).await?;
+        let subject = self
+            .send_hook
+            .as_ref()
+            .and_then(|_| Subject::of(principal, &command));
         let draft = match command {
             Command::SendDirect {
                 to,
@@ -86,24 +98,41 @@ impl Service {
             } => Box::pin(self.change_membership(principal, (room, target), operation, text)).await?,
             Command::UpdateRoom { room, change } => self.update_room(principal, room, &change)?,
         };
-        self.finish(draft).await.map(Prepared::Store)
+        let draft = self.finish(draft).await?;
+        Ok(match subject {
+            Some(subject) => Prepared::Moderate(subject.with(draft)),
+            None => Prepared::Store(draft),
+        })
     }
 
+    /// Stores a draft without calling the send hook, so users' text must come through [`Self::submit`].
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
+        let room = draft.room.clone();
+        Ok(match self.store(draft).await? {
+            Some((entry, _)) => Outcome::Stored {
+                mid: entry.mid(),
+                room,
+            },
+            None => Outcome::Unchanged,
+        })
+    }
+
+    /// Returns the entry and whether an earlier submission has stored it, or `None` if the draft changes nothing.
+    pub(crate) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
-        let Draft { submission, room } = self.finish(self.if_available(draft)?).await?;
+        let Draft { submission, .. } = self.finish(self.if_available(draft)?).await?;
         let operation = submission.operation;
         match self.runtime.engine.tell(submission).await {
             Some(submit::Outcome::Stored {
-                refusal: None, entry, ..
+                refusal: None,
+                entry,
+                repeated,
+                ..
             }) => {
                 self.runtime.metrics.accepted(operation);
-                Ok(Outcome::Stored {
-                    mid: entry.mid(),
-                    room,
-                })
+                Ok(Some((entry, repeated)))
             }
-            Some(submit::Outcome::Refused(Refusal::Unchanged)) => Ok(Outcome::Unchanged),
+            Some(submit::Outcome::Refused(Refusal::Unchanged)) => Ok(None),
             Some(
                 submit::Outcome::Stored {
                     refusal: Some(refusal),

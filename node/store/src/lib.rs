@@ -46,6 +46,7 @@ pub mod retention;
 pub mod room;
 pub mod roster;
 pub mod rotation;
+mod sent;
 mod sql;
 pub mod token;
 

@@ -3,6 +3,7 @@
 mod deliveries;
 pub(crate) mod frames;
 mod live;
+pub(crate) mod moderation;
 mod pending;
 mod reads;
 mod truncate;

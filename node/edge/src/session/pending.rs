@@ -1,5 +1,6 @@
 //! The messages of one session that have no outcome yet: what to answer when it comes, and how long it took.
 
+use super::moderation::ModerationQueue;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tim_core::conversation::Operation;
@@ -42,6 +43,8 @@ const SMALL_BYTES: usize = 4 << 10;
 #[derive(Debug)]
 pub(crate) struct PendingQueue {
     waiting: VecDeque<Pending>,
+    /// The newest of them, which are not in a lane yet.
+    pub(crate) moderation: ModerationQueue,
     bytes: usize,
     /// The frame at hand, while something has to be asked before it can be submitted.
     asked_about_bytes: usize,
@@ -56,6 +59,7 @@ impl PendingQueue {
     pub(crate) fn new(of_node: Arc<Backlog>) -> Self {
         Self {
             waiting: VecDeque::new(),
+            moderation: ModerationQueue::default(),
             bytes: 0,
             asked_about_bytes: 0,
             of_node,

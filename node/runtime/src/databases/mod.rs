@@ -36,6 +36,7 @@ mod replication;
 mod rooms;
 mod roster;
 mod routing;
+mod sent;
 mod shown;
 pub mod token_record;
 mod tokens;
@@ -81,6 +82,8 @@ pub struct Databases {
     /// Changes to contacts and rooms that sessions have not been notified of.
     pub changes: CoalescingQueue<ConversationId, Change>,
     changes_dropped: AtomicU64,
+    /// Changes to pinned messages that sessions have not been notified of.
+    pub pin_changes: CoalescingQueue<ConversationId, Change>,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
     /// Rooms that this node's commits have cancelled.
@@ -137,6 +140,7 @@ impl Databases {
             need_map: Arc::default(),
             changes: CoalescingQueue::default(),
             changes_dropped: AtomicU64::new(0),
+            pin_changes: CoalescingQueue::default(),
             erasures: CoalescingQueue::default(),
             cancellations: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),

@@ -1,9 +1,10 @@
 //! The outbox consumer for one HTTP endpoint.
 
 use super::details::{self, Detailed};
-use super::request::{Poster, Refusal, secret, signature};
+use super::request::{Poster, Refusal};
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
+use crate::signing::{secret, signature};
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ impl Consumer for Endpoint {
         let file = &self.webhooks.config.secret_file;
         let secret = match file.as_os_str().is_empty() {
             true => None,
-            false => Some(secret(file).await?),
+            false => Some(secret("webhooks.secret_file", file).await?),
         };
         let (accepted, result) = match self.to {
             Recipient::Webhook => {

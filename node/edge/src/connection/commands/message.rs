@@ -1,14 +1,17 @@
 //! Commands 90, 92 and 93, and the path that all commands take into the session's send queue.
 
+use super::outcome;
 use crate::connection::Connection;
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::Pending;
+use crate::session::moderation::Moderated;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use tim_core::conversation::Operation;
 use tim_node_runtime::clock;
-use tim_node_service::{self as service, Draft, Error, Prepared, Relay, tim};
-use tim_telemetry::{Kind, Span, attribute, names};
+use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
+use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
@@ -54,6 +57,7 @@ pub(super) fn submit(
         |service, principal| async move { service.prepare(&principal, command).await },
         move |connection, prepared| match prepared {
             Ok(Prepared::Store(draft)) => enqueue(connection, frame, draft),
+            Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, unmoderated),
             Ok(Prepared::Relay(transient)) => relay(connection, transient, fail),
             Err(error) => fail(connection, error),
         },
@@ -124,15 +128,73 @@ fn span(frame: Command, operation: Operation) -> Span {
     span
 }
 
-/// Adds a draft to the session's lane and remembers what to answer.
+/// Adds a draft to the session's lane, behind any that wait for the send hook.
 fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
-    let Some(live) = &mut connection.live else { return };
-    let (fits, Draft { submission, room }) = (draft.check_size(), draft);
+    let (Some(Admitted { trace }), Some(live)) = (admit(connection, frame, &draft), &mut connection.live)
+    else {
+        return;
+    };
+    if live.pending.moderation.is_empty() {
+        return connection
+            .edge
+            .runtime
+            .engine
+            .submit(live.id, draft.submission, trace);
+    }
+    let (key, draft) = (draft.submission.key, Ok(draft));
+    let moderated = std::future::ready(Moderated { key, trace, draft });
+    live.pending.moderation.push(Box::pin(moderated));
+}
+
+/// Queues a call to the send hook. Later frames do not wait for it.
+fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmoderated>) {
+    let admitted = admit(connection, frame, unmoderated.draft());
+    let (Some(Admitted { trace }), Some(live)) = (admitted, &mut connection.live) else {
+        return;
+    };
+    let (service, key) = (
+        Arc::clone(&connection.edge.service),
+        unmoderated.draft().submission.key,
+    );
+    live.pending.moderation.push(Box::pin(async move {
+        let draft = service.call_send_hook(unmoderated, trace).await;
+        Moderated { key, trace, draft }
+    }));
+}
+
+impl Connection {
+    /// Submits or refuses moderated drafts in the order of their frames. Ready when none waits for the send hook.
+    pub(crate) fn poll_moderation(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while let Some(live) = &mut self.live
+            && let Some(Moderated { key, trace, draft }) = ready!(live.pending.moderation.poll_next(context))
+        {
+            match draft {
+                Ok(draft) => self.edge.runtime.engine.submit(live.id, draft.submission, trace),
+                Err(error) => {
+                    if let Some(pending) = live.pending.take(key) {
+                        outcome::answer(self, pending, error);
+                    }
+                }
+            }
+        }
+        Poll::Ready(())
+    }
+}
+
+/// A draft that is in the session's pending queue.
+struct Admitted {
+    trace: Option<TraceContext>,
+}
+
+/// Remembers what to answer, or refuses a draft that does not fit.
+fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<Admitted> {
+    let (live, submission) = (connection.live.as_mut()?, &draft.submission);
     let (tim_type, client_id, operation) = (frame.tim_type(), submission.client_id, submission.operation);
     let mut span = span(frame, operation);
-    if let Err(error) = fits {
+    if let Err(error) = draft.check_size() {
         span.fail(error.name());
-        return refuse(connection, tim_type, client_id, error.into());
+        refuse(connection, tim_type, client_id, error.into());
+        return None;
     }
     if span.is_recording() {
         let bytes = i64::try_from(submission.body.len()).unwrap_or(i64::MAX);
@@ -145,7 +207,7 @@ fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
         client_id,
         operation,
         peer: submission.peer.clone(),
-        room,
+        room: draft.room.clone(),
         bytes: submission.body.len(),
         since: Instant::now(),
         span,
@@ -153,7 +215,8 @@ fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
     if let Some(mut pending) = live.pending.push(pending) {
         let refusal = no_room(&connection.edge);
         pending.span.fail(refusal.error_type);
-        return refuse(connection, tim_type, client_id, refusal);
+        refuse(connection, tim_type, client_id, refusal);
+        return None;
     }
-    connection.edge.runtime.engine.submit(live.id, submission, trace);
+    Some(Admitted { trace })
 }

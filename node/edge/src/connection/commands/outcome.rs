@@ -86,6 +86,7 @@ fn succeeded(connection: &mut Connection, pending: &Pending) {
         | Operation::Encrypt
         | Operation::Rekey
         | Operation::Grants
+        | Operation::Pin
         | Operation::AddFriend
         | Operation::System => return,
         Operation::RemoveFriend => (Command::Business, business::REMOVE_ROSTER, None),
@@ -104,7 +105,7 @@ fn succeeded(connection: &mut Connection, pending: &Pending) {
     connection.acknowledge(&answer);
 }
 
-fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
+pub(super) fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
     let refusal = Refusal::from(error);
     connection.edge.runtime.metrics.rejected_with(refusal.error_type);
     pending.span.fail(refusal.error_type);
@@ -119,6 +120,7 @@ fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
         | Operation::Encrypt
         | Operation::Rekey
         | Operation::Grants
+        | Operation::Pin
         | Operation::System => refusal,
         Operation::AddFriend => refusal.within(business::ADD_ROSTER),
         Operation::RemoveFriend => refusal.within(business::REMOVE_ROSTER),

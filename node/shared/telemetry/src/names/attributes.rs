@@ -222,7 +222,7 @@ pub static ADMIN_OUTCOME: Attribute = Attribute {
 /// `tim.event.kind`
 pub static EVENT_KIND: Attribute = Attribute {
     name: "tim.event.kind",
-    description: "`changed`, `read` or `typing`",
+    description: "`changed`, `read`, `typing`, `piece`, `discarded`, `pins` or `profile`",
     stability: Stability::Development,
 };
 
@@ -251,6 +251,20 @@ pub static HOSTING_OUTCOME: Attribute = Attribute {
 pub static WEBHOOK_OUTCOME: Attribute = Attribute {
     name: "tim.webhook.outcome",
     description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded), `content_omitted` (accepted without its content; also counted as `accepted`)",
+    stability: Stability::Development,
+};
+
+/// `tim.send_hook.outcome`
+pub static SEND_HOOK_OUTCOME: Attribute = Attribute {
+    name: "tim.send_hook.outcome",
+    description: "`allowed`, `refused`, `replaced`, or `failed` (`send_hook.on_failure` applies)",
+    stability: Stability::Development,
+};
+
+/// `tim.streamed.outcome`
+pub static STREAMED_OUTCOME: Attribute = Attribute {
+    name: "tim.streamed.outcome",
+    description: "`complete`, `incomplete`, `discarded` (nothing was stored)",
     stability: Stability::Development,
 };
 
@@ -450,6 +464,8 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &EVENT_KIND,
     &EVENT_OUTCOME,
     &WEBHOOK_OUTCOME,
+    &SEND_HOOK_OUTCOME,
+    &STREAMED_OUTCOME,
     &PUSH_PROVIDER,
     &PUSH_OUTCOME,
     &CERTIFICATE_PURPOSE,

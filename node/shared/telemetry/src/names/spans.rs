@@ -226,6 +226,15 @@ pub static PUSH_SEND: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.send_hook call`
+pub static SEND_HOOK_CALL: SpanName = SpanName {
+    name: "tim.send_hook call",
+    kind: "CLIENT",
+    description: "one request to the send hook; root span, linked to the frame span of each message in the batch",
+    attributes: &[&MESSAGING_BATCH_MESSAGE_COUNT, &ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// All spans.
 pub static SPANS: &[&SpanName] = &[
     &FRAME_MESSAGE,
@@ -251,4 +260,5 @@ pub static SPANS: &[&SpanName] = &[
     &ATTACHMENT_UPLOAD,
     &ATTACHMENT_DOWNLOAD,
     &PUSH_SEND,
+    &SEND_HOOK_CALL,
 ];

@@ -1,0 +1,187 @@
+//! Decides which commands the send hook sees, and applies its verdicts.
+//!
+//! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
+
+use crate::command::{Body, Command};
+use crate::draft::Draft;
+use crate::edit::merge_edit;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::send_hook::{Item, Kind, Verdict};
+use crate::service::Service;
+use bytes::Bytes;
+use tim_catalogue::protocol::REFUSED_BY_HOOK;
+use tim_core::conversation::{Operation, RoomOperation};
+use tim_node_runtime::session::Envelope;
+use tim_telemetry::TraceContext;
+use tim_wire::structs::operation::BUSINESS;
+use tim_wire::{ErrorCode, TimMessage};
+
+/// An authorised draft that must pass [`Service::call_send_hook`].
+#[derive(Debug)]
+pub struct Unmoderated {
+    pub(crate) draft: Draft,
+    subject: Subject,
+}
+
+impl Unmoderated {
+    /// Returns the draft as its sender wrote it. Moderation changes only its body.
+    pub fn draft(&self) -> &Draft {
+        &self.draft
+    }
+}
+
+/// What the hook must know of a command besides its draft.
+#[derive(Debug)]
+pub(crate) struct Subject {
+    kind: Kind,
+    by_administrator: bool,
+    /// The text of a notice, whose body need not be a message.
+    notice: Option<String>,
+}
+
+impl Subject {
+    /// Returns `None` for a command that the hook does not see.
+    pub(crate) fn of(principal: &Principal, command: &Command) -> Option<Self> {
+        let (kind, notice) = match command {
+            Command::SendDirect { operation, body, .. } => (kind(*operation, body)?, None),
+            Command::SendToRoom { operation, body, .. } => (kind(Operation::Room(*operation), body)?, None),
+            Command::Roster {
+                operation: Operation::AddFriend,
+                text,
+                ..
+            }
+            | Command::Membership { text, .. }
+                if !text.is_empty() =>
+            {
+                (Kind::Notice, Some(text.clone()))
+            }
+            Command::Roster { .. }
+            | Command::Membership { .. }
+            | Command::Relay { .. }
+            | Command::Notify { .. }
+            | Command::CreateRoom { .. }
+            | Command::UpdateRoom { .. } => return None,
+        };
+        Some(Self {
+            kind,
+            by_administrator: principal.is_administered,
+            notice,
+        })
+    }
+
+    pub(crate) fn with(self, draft: Draft) -> Box<Unmoderated> {
+        Box::new(Unmoderated { draft, subject: self })
+    }
+
+    fn item(&self, Draft { submission, room }: &Draft) -> Result<Item, Error> {
+        let content = match &self.notice {
+            Some(text) => TimMessage {
+                od_type: BUSINESS,
+                data_string: Some(text.clone()),
+                ..TimMessage::default()
+            },
+            None => decode(&submission.body)?.1,
+        };
+        let names_peer = room.is_none() || submission.peer != submission.sender;
+        Ok(Item {
+            kind: self.kind,
+            by_administrator: self.by_administrator,
+            from: submission.sender.clone(),
+            to: names_peer.then(|| submission.peer.clone()),
+            room: room.clone(),
+            client_id: submission.client_id,
+            target: submission.operation.target(),
+            content,
+        })
+    }
+}
+
+/// Erasing a message and removing a reaction add no content, so they work while the hook is down.
+fn kind(operation: Operation, Body(message): &Body) -> Option<Kind> {
+    match operation {
+        Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => Some(Kind::Edit),
+        Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
+            let has_text = message.data_string.as_ref().is_some_and(|text| !text.is_empty());
+            (has_text || message.data_binary.is_some()).then_some(Kind::Reaction)
+        }
+        _ => operation.erases().is_none().then_some(Kind::Message),
+    }
+}
+
+fn decode(body: &Bytes) -> Result<(Envelope, TimMessage), Error> {
+    let opened = Envelope::open(body).and_then(|envelope| Ok((envelope.clone(), envelope.message()?)));
+    opened.map_err(|_| Error::Invalid("message: too complex to be moderated; send fewer fields".to_owned()))
+}
+
+/// Returns a body with other content, as an edit would leave it.
+fn replace(body: &Bytes, content: TimMessage) -> Result<Bytes, Error> {
+    let (envelope, message) = decode(body)?;
+    Ok(envelope.with_content(merge_edit(message, content)))
+}
+
+fn refusal(reason: &str) -> Error {
+    let detail = format!("refused by moderation: {reason}");
+    Error::refused(ErrorCode::PermissionDenied, &REFUSED_BY_HOOK, detail)
+}
+
+impl Service {
+    /// Returns whether `[send_hook]` is configured. It does no I/O.
+    pub fn has_send_hook(&self) -> bool {
+        self.send_hook.is_some()
+    }
+
+    /// Calls the send hook and returns the draft to submit. Calls may overlap, so the caller must restore their order.
+    #[crate::boxed]
+    pub async fn call_send_hook(
+        &self,
+        unmoderated: Box<Unmoderated>,
+        trace: Option<TraceContext>,
+    ) -> Result<Draft, Error> {
+        let Unmoderated { mut draft, subject } = *unmoderated;
+        let Some(hook) = &self.send_hook else {
+            return Ok(draft);
+        };
+        draft.check_size()?;
+        let verdict = hook.check(subject.item(&draft)?, trace).await;
+        let submission = &draft.submission;
+        // A sender can claim a key epoch in a plain conversation, so the original must not pass instead.
+        let is_replaceable = matches!(subject.kind, Kind::Message | Kind::Edit)
+            && submission.key_epoch.is_none()
+            && submission.federated.is_none();
+        let body = match verdict {
+            Ok(Verdict::Allow) => return Ok(draft),
+            Ok(Verdict::Replace { content }) if is_replaceable => replace(&submission.body, *content.0),
+            Ok(Verdict::Refuse { reason: Some(reason) }) => Err(refusal(&reason.0)),
+            Ok(Verdict::Refuse { reason: None } | Verdict::Replace { .. }) => {
+                Err(refusal("this content is not allowed"))
+            }
+            Err(error) => Err(error),
+        };
+        if body.as_ref().is_ok_and(|body| *body == submission.body) {
+            return Ok(draft);
+        }
+        draft.submission.body = Box::pin(self.stored_body(&draft)).await?.map_or(body, Ok)?;
+        draft.check_size()?;
+        Ok(draft)
+    }
+
+    /// If a draft is the retry of a stored entry, returns that entry's body. The home echoes and delivers a retry's own body.
+    async fn stored_body(&self, Draft { submission, .. }: &Draft) -> Result<Option<Bytes>, Error> {
+        let Some(client_id) = submission.client_id else {
+            return Ok(None);
+        };
+        let identity = (&submission.sender, client_id, submission.content_hash);
+        let databases = &self.runtime.databases;
+        Ok(
+            match databases.sent_entry(&submission.conversation, identity).await? {
+                // The commit signs the body.
+                Some(_) if submission.federated.is_some() => Some(submission.body.clone()),
+                Some(erased) if erased.body.is_empty() => {
+                    Some(replace(&submission.body, TimMessage::default())?)
+                }
+                stored => stored.map(|entry| entry.body),
+            },
+        )
+    }
+}

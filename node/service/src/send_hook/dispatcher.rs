@@ -1,0 +1,152 @@
+//! Batches queued messages into signed requests.
+
+use super::protocol::{self, Item, RequestBody, Verdict};
+use crate::outgoing::Outgoing;
+use crate::signing::{secret, signature};
+use bytes::Bytes;
+use hyper::Request;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::protocol::HOOK_UNAVAILABLE;
+use tim_config::shown_address;
+use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::{Runtime, clock};
+use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::Instant;
+
+/// The least time between two requests, unless a batch is full. A request costs more CPU time than storing a message.
+const INTERVAL: Duration = Duration::from_millis(1);
+/// A request takes no further message once it has this size.
+const BATCH_BYTES: usize = 256 << 10;
+/// A response may be this much larger than twice its request.
+const RESPONSE_EXTRA_BYTES: usize = 1 << 20;
+const SECRET_CACHED_FOR: Duration = Duration::from_secs(1);
+
+/// A message that waits for its verdict. Dropping it reports a failure.
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) item: Item,
+    pub(super) trace: Option<TraceContext>,
+    pub(super) reply: oneshot::Sender<Verdict>,
+}
+
+struct Batch {
+    body: Bytes,
+    replies: Vec<oneshot::Sender<Verdict>>,
+    span: Span,
+}
+
+#[derive(Clone)]
+struct Endpoint {
+    runtime: Arc<Runtime>,
+    outgoing: Outgoing,
+    timeout: Duration,
+}
+
+/// Sends requests until the queue is closed.
+pub(super) async fn run(runtime: Arc<Runtime>, mut queue: mpsc::Receiver<Job>) {
+    let config = &runtime.config.send_hook;
+    let (requests_max, batch_max) = (config.requests_max as usize, config.batch_max as usize);
+    let timeout = Duration::from_millis(config.timeout_millis);
+    let endpoint = Endpoint {
+        runtime: Arc::clone(&runtime),
+        outgoing: Outgoing::with_idle_connections(timeout, requests_max),
+        timeout,
+    };
+    let permits = Arc::new(Semaphore::new(requests_max));
+    let (mut next_request, mut key_expires, mut key) = (Instant::now(), Instant::now(), Ok(Vec::new()));
+    while let Some(first) = queue.recv().await {
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
+            return;
+        };
+        if queue.len() + 1 < batch_max && Instant::now() < next_request {
+            tokio::time::sleep_until(next_request).await;
+        }
+        if Instant::now() >= key_expires {
+            key = secret("send_hook.secret_file", &config.secret_file).await;
+            key_expires = Instant::now() + SECRET_CACHED_FOR;
+        }
+        let jobs = std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
+        let batch = Batch::fill(&runtime.config.node.cluster_id, jobs, batch_max);
+        if batch.replies.is_empty() {
+            continue;
+        }
+        next_request = Instant::now() + INTERVAL;
+        let (endpoint, key) = (endpoint.clone(), key.clone());
+        tokio::spawn(async move {
+            endpoint.resolve(batch, key).await;
+            drop(permit);
+        });
+    }
+}
+
+impl Batch {
+    /// Takes jobs until the batch is full. Skips those whose deadline has passed.
+    fn fill(cluster: &str, jobs: impl Iterator<Item = Job>, count_max: usize) -> Self {
+        let (mut body, mut replies) = (RequestBody::new(cluster), Vec::new());
+        let mut span = Span::root(&names::SEND_HOOK_CALL, Kind::Client);
+        for Job { item, trace, reply } in jobs.filter(|job| !job.reply.is_closed()) {
+            body.push(&item);
+            replies.push(reply);
+            if let Some(trace) = trace {
+                span.link(trace);
+            }
+            if replies.len() >= count_max || body.bytes() >= BATCH_BYTES {
+                break;
+            }
+        }
+        let count = i64::try_from(replies.len()).unwrap_or(i64::MAX);
+        span.set(attribute(&names::MESSAGING_BATCH_MESSAGE_COUNT, count));
+        Self {
+            body: body.finish(),
+            replies,
+            span,
+        }
+    }
+}
+
+impl Endpoint {
+    /// Sends a batch, passes on its verdicts and reports the endpoint's health.
+    async fn resolve(&self, mut batch: Batch, key: Result<Vec<u8>, String>) {
+        let call = async { protocol::verdicts(&self.post(&batch.body, &key?).await?, batch.replies.len()) };
+        let verdicts = tokio::time::timeout(self.timeout, call).await;
+        let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
+        let trouble = match verdicts.unwrap_or_else(late) {
+            Ok(verdicts) => {
+                for (reply, verdict) in batch.replies.into_iter().zip(verdicts) {
+                    // The message's own deadline may have passed.
+                    drop(reply.send(verdict));
+                }
+                None
+            }
+            Err(reason) => {
+                batch.span.fail(HOOK_UNAVAILABLE.name);
+                let url = shown_address(&self.runtime.config.send_hook.url);
+                let observed = format!("{url} (send_hook.url): {reason}");
+                Some(Report::new(&HOOK_UNAVAILABLE, observed))
+            }
+        };
+        self.runtime.board.observe(Place::SendHook, Effect::Told, trouble);
+    }
+
+    async fn post(&self, body: &Bytes, key: &[u8]) -> Result<Bytes, String> {
+        let request = || {
+            let url = &self.runtime.config.send_hook.url;
+            let mut request = Request::post(url).header("content-type", "application/json");
+            for (name, value) in signature(key, clock::wall_ms() / 1_000, body) {
+                request = request.header(name, value);
+            }
+            let request = request.body(body.clone());
+            request.map_err(|error| format!("cannot build the request: {error}"))
+        };
+        let response = match self.outgoing.send(request()?).await {
+            Ok(response) => response,
+            // The endpoint may have closed an idle connection just as it was reused.
+            Err(_) => self.outgoing.send(request()?).await?,
+        };
+        let bytes_max = 2 * body.len() + RESPONSE_EXTRA_BYTES;
+        self.outgoing.content(response, bytes_max).await
+    }
+}

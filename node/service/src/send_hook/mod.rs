@@ -1,0 +1,75 @@
+//! The client of the send hook, an HTTP endpoint that moderates messages before they are stored.
+
+mod dispatcher;
+mod protocol;
+
+pub(crate) use protocol::{Item, Kind, Verdict};
+
+use crate::error::Error;
+use dispatcher::Job;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::protocol::HOOK_UNAVAILABLE;
+use tim_config::HookFailure;
+use tim_node_runtime::Runtime;
+use tim_telemetry::{Counter, Histogram, TraceContext, attribute, counter, histogram, names};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+/// Messages that may wait for a request. The limits of sessions and of the admin API bound their bytes.
+const QUEUED_MAX: usize = 1 << 16;
+
+/// Queues messages for the endpoint.
+#[derive(Debug)]
+pub(crate) struct SendHook {
+    jobs: mpsc::Sender<Job>,
+    timeout: Duration,
+    on_failure: HookFailure,
+    messages: Counter,
+    duration: Histogram,
+}
+
+impl SendHook {
+    /// Starts the task that calls the endpoint, if one is configured. The task ends when the result is dropped.
+    pub(crate) fn start(runtime: &Arc<Runtime>) -> Option<Self> {
+        let config = &runtime.config.send_hook;
+        if config.url.is_empty() {
+            return None;
+        }
+        let (jobs, queue) = mpsc::channel(QUEUED_MAX);
+        tokio::spawn(dispatcher::run(Arc::clone(runtime), queue));
+        Some(Self {
+            jobs,
+            timeout: Duration::from_millis(config.timeout_millis),
+            on_failure: config.on_failure,
+            messages: counter(&names::SEND_HOOK_MESSAGES),
+            duration: histogram(&names::SEND_HOOK_DURATION),
+        })
+    }
+
+    /// Returns the endpoint's verdict, or the configured result if there is none by the deadline.
+    pub(crate) async fn check(&self, item: Item, trace: Option<TraceContext>) -> Result<Verdict, Error> {
+        let (since, (reply, verdict)) = (Instant::now(), oneshot::channel());
+        // A full queue drops the job, and with it `reply`.
+        drop(self.jobs.try_send(Job { item, trace, reply }));
+        let verdict = tokio::time::timeout(self.timeout, verdict).await;
+        let verdict = verdict.ok().and_then(Result::ok);
+        let outcome = match verdict {
+            Some(Verdict::Allow) => "allowed",
+            Some(Verdict::Refuse { .. }) => "refused",
+            Some(Verdict::Replace { .. }) => "replaced",
+            None => "failed",
+        };
+        self.messages
+            .add(1, &[attribute(&names::SEND_HOOK_OUTCOME, outcome)]);
+        self.duration.record(since.elapsed().as_secs_f64(), &[]);
+        match (verdict, self.on_failure) {
+            (Some(verdict), _) => Ok(verdict),
+            (None, HookFailure::Allow) => Ok(Verdict::Allow),
+            (None, HookFailure::Refuse) => Err(Error::Unavailable(
+                &HOOK_UNAVAILABLE,
+                "the moderation service is unavailable; retry later".to_owned(),
+            )),
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Signatures of requests to webhook endpoints and the send hook.
+
+use aws_lc_rs::hmac;
+use std::path::Path;
+
+/// Longest secret that is read.
+const SECRET_BYTES_MAX: usize = 4_096;
+
+/// The headers that let the receiver see that we sent this body, and when. `docs/how-to/webhooks.md` tells how.
+pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&'static str, String)> {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
+    let mut context = hmac::Context::with_key(&key);
+    context.update(format!("{unix_seconds}.").as_bytes());
+    context.update(body);
+    let tag = context.sign();
+    let digits: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    vec![
+        ("tim-timestamp", unix_seconds.to_string()),
+        ("tim-signature", format!("v1={digits}")),
+    ]
+}
+
+/// Reads a secret without its line ending. `key` is the configuration key that names the file.
+pub(crate) async fn secret(key: &str, file: &Path) -> Result<Vec<u8>, String> {
+    let read = tokio::fs::read(file).await;
+    let mut secret = read.map_err(|error| format!("{} ({key}): {error}", file.display()))?;
+    let end = secret.trim_ascii_end().len();
+    secret.truncate(end);
+    match secret.len() {
+        1..=SECRET_BYTES_MAX => Ok(secret),
+        bytes => Err(format!(
+            "{} ({key}): {bytes} bytes; must be 1 to {SECRET_BYTES_MAX}",
+            file.display()
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The value that `printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac secret` prints.
+    #[test]
+    fn the_signature_is_what_receivers_compute() {
+        let headers = signature(b"secret", 1_700_000_000, br#"{"a":1}"#);
+        assert_eq!(headers[0], ("tim-timestamp", "1700000000".to_owned()));
+        assert_eq!(
+            headers[1].1,
+            "v1=49f24e537407743fa4a0242bb63b94b9a47ee99cbbe071ccd8a22550ae411686"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_secret_is_a_line_of_a_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("secret");
+        std::fs::write(&file, "hush\n").unwrap();
+        assert_eq!(secret("key", &file).await.unwrap(), b"hush");
+        std::fs::write(&file, "\n").unwrap();
+        assert!(secret("key", &file).await.unwrap_err().contains("0 bytes"));
+        assert!(secret("key", &folder.path().join("none")).await.is_err());
+    }
+}
