@@ -12,6 +12,10 @@ use std::process::Stdio;
 use std::time::Duration;
 use support::TestCluster;
 use support::administered::Administered;
+use support::raw::Raw;
+use tim_wire::Encoding;
+use tim_wire::extension::event::PIECE;
+use tim_wire::extension::message::REPLY_TO;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
@@ -158,6 +162,7 @@ fn each_has_at_most_60_lines() {
         "python/client.py",
         "go/main.go",
         "rust/client.rs",
+        "../bot/bot.py",
     ] {
         let text = std::fs::read_to_string(examples().join(file)).unwrap();
         let (lines, widest) = (
@@ -231,4 +236,57 @@ async fn rust() {
         Command::new(Path::new(env!("CARGO_BIN_EXE_tim-node")).with_file_name("examples/client"))
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "needs Python; run by e2e/test-all.sh tests"]
+async fn python_bot_streams_its_answer_to_a_signed_webhook() {
+    let (cluster, port) = (
+        TestCluster::prepare(1, &["d0"]),
+        tim_test_support::free_port().unwrap(),
+    );
+    let secret = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&secret, "hush\n").unwrap();
+    let webhooks = format!(
+        "[webhooks]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}\n\
+         events = [\"message.sent\"]\ninclude_content = true"
+    );
+    let it = Administered::start_on(cluster, &webhooks).await;
+    let (bot, alice) = it.cluster.friends("bot", "alice").await;
+    let (node, path) = (&it.cluster.nodes[0], format!("/accounts/{bot}/bot-credentials"));
+    let (_, issued) = it
+        .call(0, &it.admin, ("POST", &path), json!({"device": "example"}))
+        .await;
+    let mut command = program("TIM_TEST_PYTHON", "python3");
+    command.arg(examples().join("../bot/bot.py")).envs([
+        ("BOT_API", format!("http://127.0.0.1:{}", node.admin_port)),
+        ("BOT_TOKEN", issued["token"].as_str().unwrap().to_owned()),
+        ("BOT_ACCOUNT", bot.clone()),
+        ("BOT_SECRET", "hush".to_owned()),
+        ("BOT_PORT", port.to_string()),
+        ("no_proxy", "127.0.0.1".to_owned()),
+    ]);
+    let mut example = Example::start(&mut command, &[]);
+    example.line("listening").await.unwrap();
+
+    let message = json!({"from": alice, "to": bot, "mid": 1, "content": {"dataString": "unsigned"}});
+    let body = json!({"events": [{"id": "1", "type": "message.sent", "message": message}]}).to_string();
+    let now = tim_environment::clock::unix_time().as_secs().to_string();
+    let headers = [("Tim-Timestamp", now.as_str()), ("Tim-Signature", "v1=00")];
+    let unsigned = support::http::request_with(port, ("POST", "/"), &headers, body.as_bytes());
+    assert_eq!(unsigned.await.unwrap().0, 401);
+
+    let mut session = Raw::messenger(node.client_port, "alice", None, Encoding::Json).await;
+    session.offline().await;
+    session.say(&bot, "你好 & one two three four five six").await;
+    let (question, answer) = (session.message().await, session.message().await);
+    let text = answer.data_string.unwrap();
+    assert_eq!(text, "You said: 你好 & one two three four five six ");
+    assert_eq!(
+        answer.extend.unwrap()[REPLY_TO],
+        question.mid.unwrap().to_string()
+    );
+    let piece = session.event(PIECE).await;
+    assert_eq!((piece.message_id, piece.offset), (answer.id, Some(0)));
+    assert!(text.starts_with(&piece.text.unwrap()));
 }
