@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.backup import backup
+from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
@@ -25,6 +26,7 @@ from benchmarks.node import fresh_site
 from benchmarks.push import push
 from benchmarks.repartition import repartition
 from benchmarks.rotation import rotation
+from benchmarks.streams import streams
 from benchmarks.support import Figures, free_port, rate, run, spread
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
@@ -202,11 +204,15 @@ def parse() -> argparse.Namespace:
     part.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="the last two run cargo")
     part.add_argument("--runs", type=positive, default=3, help="of the first contact, failover and move")
     part.add_argument("--messages", type=positive, default=300, help="samples of the delivery latency per run")
-    part = parts.add_parser("messenger", parents=[cli], help="list conversations, write to rooms and transfer a file")
+    part = parts.add_parser("messenger", parents=[cli], help="list, search, write to rooms and transfer a file")
     part.set_defaults(part=messenger)
     part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
-    part.add_argument("--workloads", nargs="+", choices=["list", "rooms", "files"], default=["list", "rooms", "files"])
-    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES), help="for the list")
+    workloads = ["list", "rooms", "search", "files"]
+    part.add_argument("--workloads", nargs="+", choices=workloads, default=workloads)
+    part.add_argument("--search-messages", type=positive, default=100_000, help="that one account can search")
+    part.add_argument("--search-rooms", nargs="+", type=positive, default=[1, 500], help="that hold those messages")
+    part.add_argument("--search-duration", default="5s", help="of the other accounts' load")
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES), help="for the list and search")
     part.add_argument("--conversations", nargs="+", type=positive, default=[2_000, 20_000], help="list sizes")
     part.add_argument("--unread", type=positive, default=100, help="messages in each conversation of the first page")
     part.add_argument("--read-positions", action="store_true", help="add two to each conversation")
@@ -223,6 +229,17 @@ def parse() -> argparse.Namespace:
     part.add_argument("--rate", type=positive, default=1_100, help="messages/s to those devices")
     part.add_argument("--response-millis", type=positive, default=50, help="latency of the push service")
     part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part = parts.add_parser("send-hook", parents=[one_node], help="send with and without a send hook")
+    part.set_defaults(part=send_hook)
+    part.add_argument("--database", choices=DATABASES, default="sqlite")
+    part.add_argument("--loads", nargs="+", default=["1000x1", "32x32", "8x32"], metavar="PAIRSxWINDOW")
+    part.add_argument("--response-millis", type=positive, default=5, help="latency of the hook")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part = parts.add_parser("streams", parents=[one_node], help="stream messages piece by piece")
+    part.set_defaults(part=streams)
+    part.add_argument("--streams", type=positive, default=1_000)
+    part.add_argument("--rate", type=positive, default=30, help="pieces/s of each stream")
+    part.add_argument("--writers", nargs="+", choices=["http", "websocket"], default=["http", "websocket"])
     part = parts.add_parser("encryption", parents=[cli], help="send, read and export encrypted messages")
     part.set_defaults(part=encryption)
     part.add_argument("--workloads", nargs="+", choices=["targets", "export"], default=["targets", "export"])
