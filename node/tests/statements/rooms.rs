@@ -33,7 +33,7 @@ statements!(
     "12.16" "a member leaves, the founder does not" => leaving,
     "12.17" "a room is cancelled by its founder when nobody else is in it" => cancelling,
     "12.19" "blocked rooms and banned members are listed" => lists_of_blocks,
-    "13.5" "data of rooms are given to anybody" => room_data,
+    "13.5" "data of a private room are given to its members" => room_data,
     "13.7" "data of a room are changed by founder and managers, managers by the founder alone" => changing_room_data,
 );
 
