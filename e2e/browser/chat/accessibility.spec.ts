@@ -77,7 +77,7 @@ test("full_ everything works by keyboard, and errors are sentences", async ({ op
   };
   await tab.enter(null, "taken", "Tab");
   await tab.enter(null, "wrong");
-  await tab.shows("#login .error", "The name or password is wrong, or the account is blocked. (4102");
+  await tab.shows("#login .error", "The name or password is wrong, or the account is blocked. (4105");
   await expect(tab.at("#password")).toBeFocused();
   await keys("Tab", "Tab", "Tab", "Enter");
   await tab.shows("#login .error", "This name is taken. Log in, or choose another name. (4101");

@@ -54,8 +54,8 @@ test.describe("with TLS", () => {
 
     await confirmInDetails(bob, "Block");
     await bob.shows("#conversations .preview", "Blocked");
-    await say(alice, "still there?");
-    await alice.shows("[data-state=failed] .note", "Not sent.");
+    await reload(alice);
+    await alice.shows(".restriction", "Only friends can message each other.");
     await press(bob, "Unblock");
     await bob.shows("#actions button", "Add friend");
   });

@@ -25,6 +25,7 @@ import {
   submit,
   toggle,
   users,
+  wave,
 } from "./steps.ts";
 
 test.use({ clusterOptions: { attachments: true, config: "[rooms]\ninvitations_need_consent = true\n" } });
@@ -94,6 +95,9 @@ test("a reply grows, a broken one is marked, and the composer completes mentions
   ]);
   const { room } = await invite(bot, alice, "the team");
   await choose(alice, "the team");
+  // Joins are shown once the page knows the members.
+  await alice.at("textarea").fill("@");
+  await alice.shows("#suggestions li", "bot");
   const writer = await bot.startMessage({ room });
   await writer.write("Let me ");
   await alice.shows("[data-state=growing] .text", "Let me");
@@ -158,12 +162,6 @@ test("a file is previewed first, a photo loses its location, and text is pasted 
   expect(messages).toMatchObject([{ text: "where I live", attachment: { mediaType: "image/jpeg" } }]);
   expect(Buffer.from(await bob.download({ room }, messages[0].mid)).includes("Exif")).toBe(false);
 });
-
-/** A second of silence. */
-function wave(): Buffer {
-  const header = "52494646 641f0000 57415645 666d7420 10000000 01000100 401f0000 401f0000 01000800 64617461 401f0000";
-  return Buffer.concat([Buffer.from(header.replaceAll(" ", ""), "hex"), Buffer.alloc(8000, 128)]);
-}
 
 test("full_ audio plays, and is forwarded; a chat is hidden, found again and cleared", async ({ open, logIn }) => {
   const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);

@@ -20,6 +20,7 @@ import {
   startNew,
   submit,
   users,
+  wave,
 } from "./steps.ts";
 
 const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 4\n";
@@ -138,10 +139,20 @@ test.describe("between two browsers", () => {
     await sendFiles(alice, [
       { name: "corner.png", mimeType: "image/png", buffer: picture },
       { name: "list.html", mimeType: "text/html", buffer: Buffer.from("milk") },
+      { name: "hum.wav", mimeType: "audio/wav", buffer: wave() },
     ]);
     await expect(bob.at(".picture img")).toHaveJSProperty("naturalWidth", 64);
     expect(await readFile(await download(bob, () => bob.click(".download", "list.html")), "utf8")).toBe("milk");
+    await press(bob, "Play hum.wav");
+    await expect(bob.at("audio")).toHaveJSProperty("duration", 1);
     await review(bob, "conversation");
+    await actOn(bob, "secret", "Forward", "Notes to self");
+    await bob.shows("dialog", "That chat is not encrypted");
+    await pick(bob, "Cancel");
+    await press(bob, "Search this chat");
+    await bob.enter("dialog [type=search]", "SECR");
+    await bob.shows(".choices mark", "secr");
+    await pick(bob, "Close");
 
     // A second tab takes the device over with its keys, and so does the first again.
     const second = await open(LOGIN, { sameProfileAs: alice });

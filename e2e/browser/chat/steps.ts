@@ -147,3 +147,9 @@ export async function push(streamer: Tab, watcher: Tab, text: string): Promise<v
   await streamer.enter("#stream-text", text);
   await watcher.shows("#stream-lines li", text);
 }
+
+/** Returns a second of silence. */
+export function wave(): Buffer {
+  const header = "52494646 641f0000 57415645 666d7420 10000000 01000100 401f0000 401f0000 01000800 64617461 401f0000";
+  return Buffer.concat([Buffer.from(header.replaceAll(" ", ""), "hex"), Buffer.alloc(8000, 128)]);
+}

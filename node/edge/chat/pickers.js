@@ -6,6 +6,7 @@ import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, se
 import { attempt, describe } from "./errors.js";
 import { excerpt, listTime } from "./format.js";
 import { t } from "./i18n.js";
+import { flatten, parse } from "./markup.js";
 import { select } from "./navigation.js";
 import { conversationId, TimError } from "./sdk/index.js";
 
@@ -67,10 +68,11 @@ function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
   return dialog;
 }
 
-/** @param {string} text @param {string} wanted */
-function around(text, wanted) {
+/** @param {string} source @param {string} wanted */
+function around(source, wanted) {
+  const text = flatten(parse(source));
   const match = new RegExp(wanted.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"), "i").exec(text);
-  if (!match) return [excerpt({ text })];
+  if (!match) return [excerpt({ text: source })];
   const [before, end] = [[...text.slice(0, match.index)], match.index + match[0].length];
   const start = before.length > CONTEXT_CHARACTERS ? "…" : "";
   return [start + before.slice(-CONTEXT_CHARACTERS).join(""), match[0], text.slice(end, end + 200)];
