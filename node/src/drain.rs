@@ -15,6 +15,7 @@ use tim_node_runtime::board::{Effect as BoardEffect, Place};
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::session::{CloseReason, Input as SessionInput};
 use tim_node_runtime::{Runtime, clock};
+use tim_node_service::Service;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -142,6 +143,7 @@ impl DrainControl {
 /// What a drain acts on.
 pub(crate) struct Parts {
     pub(crate) runtime: Arc<Runtime>,
+    pub(crate) service: Arc<Service>,
     pub(crate) membership: Membership,
     pub(crate) control: ControlGroup,
 }
@@ -296,6 +298,8 @@ impl Shell {
                 .runtime
                 .board
                 .raise(Place::Drain, BoardEffect::NotReady, report);
+            // The last node of a cluster can store them only while it is in the view.
+            parts.service.until_streams_have_ended().await;
             let _ = parts.membership.set_state(MemberState::Draining).await;
             tokio::spawn(async move {
                 left_view(&parts, settle).await;

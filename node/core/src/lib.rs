@@ -52,6 +52,7 @@ pub mod rate;
 pub mod repartition;
 pub mod session;
 pub mod stream;
+pub mod streamed;
 pub mod submit;
 pub mod time;
 pub mod view;

@@ -98,6 +98,8 @@ pub(crate) struct Connection {
     arriving: Option<Box<Arriving>>,
     /// A request that is being answered.
     asking: Asking,
+    /// The streamed messages that this client writes.
+    writers: Option<Box<commands::Writers>>,
 }
 
 /// A client that shall come back later.
@@ -117,6 +119,8 @@ enum Wake {
     Frame(Bytes),
     Inputs(Vec<Input>),
     Done(Continuation),
+    /// A streamed message has its outcome.
+    Finished(Continuation),
     Unreadable(CloseReason),
     /// A stranger has sent more than a login takes.
     Exhausted,
@@ -159,6 +163,7 @@ impl Connection {
             begun: None,
             arriving: None,
             asking: Asking::default(),
+            writers: None,
             unread: Unread::default(),
             edge,
         }
@@ -172,6 +177,7 @@ impl Connection {
                 Wake::Frame(frame) => self.frame(frame),
                 Wake::Inputs(inputs) => self.inputs(inputs),
                 Wake::Done(continuation) => self.done(continuation),
+                Wake::Finished(respond) => respond(&mut self),
                 Wake::Yields => self.out.close(CloseReason::Yields),
                 Wake::Unreadable(reason) => self.unreadable(reason),
                 Wake::Exhausted => self.exhausted(),
@@ -201,6 +207,8 @@ impl Connection {
             }
             self.arm();
         }
+        // Messages that were read before the close are stored, as they are without a send hook.
+        poll_fn(|context| self.poll_moderation(context)).await;
         self.leave();
         if let Some(reason) = self.out.closing() {
             Box::pin(self.end(socket, reason)).await;
@@ -321,6 +329,8 @@ impl Connection {
     }
 
     fn poll_wake(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
+        // First, so that its refusals are written now.
+        let _ = self.poll_moderation(context);
         if let Err(error) = self.poll_write(socket, context) {
             tracing::debug!(%error, "a connection broke");
             return Poll::Ready(last_words(socket, context));
@@ -331,6 +341,11 @@ impl Connection {
         let mut inputs = Vec::new();
         if self.mailbox.poll_take(context, &mut inputs).is_ready() {
             return Poll::Ready(Wake::Inputs(inputs));
+        }
+        if let Some(writers) = &mut self.writers
+            && let Poll::Ready(respond) = writers.poll_finished(context)
+        {
+            return Poll::Ready(Wake::Finished(respond));
         }
         if self.asking.poll_yields(context).is_ready() && self.out.closing().is_none() {
             return Poll::Ready(Wake::Yields);
@@ -362,6 +377,10 @@ impl Connection {
             self.pause_unfinished();
             return Poll::Pending;
         }
+        self.poll_read(socket, context)
+    }
+
+    fn poll_read(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
         loop {
             let Poll::Ready(read) = socket.poll_next_unpin(context) else {
                 return self.poll_unfinished(context);
@@ -508,6 +527,7 @@ impl Connection {
             self.log_out();
         }
         self.grant = None;
+        self.writers = None;
         if let Some(live) = self.live.take() {
             tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
             live.save(&self.edge, &self.mailbox);

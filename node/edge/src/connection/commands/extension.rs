@@ -1,6 +1,6 @@
 //! Command 98: the messenger's requests. Each gets one response with its `id`, also if it fails.
 
-use super::pieces;
+use super::{pieces, streamed};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::frames;
@@ -37,6 +37,11 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     super::after_outcomes(connection, move |connection| {
         if request.op == op::DELETE_ACCOUNT {
             return delete_account(connection, call, request);
+        }
+        if [op::START_MESSAGE, op::APPEND_MESSAGE, op::FINISH_MESSAGE].contains(&call.op) {
+            let respond: streamed::Respond =
+                Box::new(|connection, result| call.respond(connection, result.map_err(Refusal::from)));
+            return streamed::begin(connection, request, respond);
         }
         connection.call(
             |service, principal| async move { service.extension(&principal, request, bytes_max).await },

@@ -16,6 +16,7 @@ mod profiles;
 mod room_info;
 mod rooms;
 mod stream;
+mod streamed;
 mod throttle;
 mod virtual_room;
 
@@ -23,6 +24,7 @@ pub(crate) use big_data::{
     assembled as big_data_assembled, given_up as big_data_given_up, piece as big_data_piece,
 };
 pub(crate) use outcome::outcome;
+pub(crate) use streamed::Writers;
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -44,7 +46,9 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
         return before_login(connection, frame);
     }
     seen(connection);
-    in_turn(connection, frame, whole, 0);
+    if !streamed::try_append(connection, frame) {
+        in_turn(connection, frame, whole, 0);
+    }
 }
 
 /// Goes on with a frame that has waited for so many milliseconds, if it is its turn.

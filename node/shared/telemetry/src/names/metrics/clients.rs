@@ -212,3 +212,23 @@ pub static SESSION_SEARCHES: Metric = Metric {
     attributes: &[],
     stability: Stability::Development,
 };
+
+/// `tim.streamed.count`
+pub static STREAMED_COUNT: Metric = Metric {
+    name: "tim.streamed.count",
+    unit: "{message}",
+    kind: MetricKind::UpDownCounter,
+    description: "streamed messages that are open on this node",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.streamed.ended`
+pub static STREAMED_ENDED: Metric = Metric {
+    name: "tim.streamed.ended",
+    unit: "{message}",
+    kind: MetricKind::Counter,
+    description: "streamed messages that have ended, by outcome",
+    attributes: &[&STREAMED_OUTCOME],
+    stability: Stability::Development,
+};

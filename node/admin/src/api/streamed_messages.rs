@@ -1,0 +1,181 @@
+//! A streamed message, whose text is the body of one request.
+
+use super::OrProblem;
+use super::body::Params;
+use crate::access::{Actor, AdminState, Concerned};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::body::{Body, BodyDataStream, Bytes};
+use axum::routing::post;
+use axum::{Json, Router};
+use futures::StreamExt as _;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::id::Mid;
+use tim_node_runtime::random;
+use tim_node_service::Service;
+use tim_node_service::messenger::Chat;
+use tim_node_service::streamed::{Start, Writer};
+use tokio::sync::Semaphore;
+use utoipa::{IntoParams, ToSchema};
+
+/// How long, how much and for how many requests at once a body is still read after an error.
+const LINGER: Duration = Duration::from_secs(60);
+const LINGER_BYTES_MAX: usize = 1 << 20;
+static LINGERING: Semaphore = Semaphore::const_new(256);
+
+/// The conversation and the message's fields.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct StreamTarget {
+    /// The recipient's account ID. Exactly one of `peer` and `room` is required.
+    peer: Option<String>,
+    /// Room ID.
+    room: Option<String>,
+    /// The message's `id`, a non-zero 64-bit integer. A repeat with the same ID and text is stored once. Default: a random ID.
+    id: Option<String>,
+    /// The message's `extend`, as a JSON object of strings.
+    extend: Option<String>,
+}
+
+/// The stored message.
+#[derive(Serialize, ToSchema)]
+pub(super) struct StreamedMessage {
+    /// The message's `number` (its `mid`).
+    number: String,
+    /// The message's `id`.
+    id: String,
+}
+
+impl StreamTarget {
+    fn start(self, service: &Service) -> Result<Start, Problem> {
+        let chat = match (self.peer, self.room) {
+            (Some(peer), None) => Chat::Peer(operations::account("peer", &peer)?),
+            (None, Some(room)) => Chat::Room(rooms::room_id(service, "room", &room)?),
+            _ => return Err(Problem::field("peer", "exactly one of peer and room is required")),
+        };
+        let id = match self.id.map(|id| id.parse::<i64>()) {
+            None => random::message_key().wire_id(),
+            Some(Ok(id)) if id != 0 => id,
+            Some(_) => return Err(Problem::field("id", "must be a non-zero 64-bit integer")),
+        };
+        let extend = self.extend.map(|json| serde_json::from_str(&json)).transpose();
+        let extend = extend
+            .map_err(|error| Problem::field("extend", &format!("not a JSON object of strings: {error}")))?;
+        Ok(Start { chat, id, extend })
+    }
+}
+
+/// A request body that is read to its end even after an error. Simple clients read the response only after they have sent
+/// everything, and would otherwise see a broken connection instead of the error.
+struct Upload(Option<BodyDataStream>);
+
+impl Upload {
+    async fn next(&mut self) -> Option<Result<Bytes, axum::Error>> {
+        let chunk = self.0.as_mut()?.next().await;
+        self.0.take_if(|_| !matches!(chunk, Some(Ok(_))));
+        chunk
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        let (Some(mut body), Ok(permit), Ok(runtime)) = (
+            self.0.take(),
+            LINGERING.try_acquire(),
+            tokio::runtime::Handle::try_current(),
+        ) else {
+            return;
+        };
+        runtime.spawn(tokio::time::timeout(LINGER, async move {
+            let mut bytes = 0;
+            while bytes < LINGER_BYTES_MAX
+                && let Some(Ok(chunk)) = body.next().await
+            {
+                bytes += chunk.len();
+            }
+            drop(permit);
+        }));
+    }
+}
+
+/// These routes must stay outside the admin API's limits on time and concurrency. `[streamed_messages]` limits them instead.
+pub(super) fn routes() -> Router<AdminState> {
+    Router::new().route("/accounts/{account}/streamed-messages", post(write))
+}
+
+/// Streams a message as an account.
+///
+/// Send the text as a chunked body. Online devices show each chunk as it arrives, and the end of the body stores the message.
+/// If the request breaks off or reaches a limit of `[streamed_messages]`, the text so far is stored and marked as incomplete.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
+    security(("token" = ["admin"]), ("token" = ["bot"])), operation_id = "streamMessage",
+    params(("account" = String, Path, description = "Account ID of the author."), StreamTarget),
+    request_body(content = String, content_type = "text/plain", description = "The text in UTF-8."),
+    responses((status = 200, description = "The complete message was stored.", body = StreamedMessage), OrProblem))]
+pub(super) async fn write(
+    actor: Result<Actor, Problem>,
+    target: Result<Params<StreamTarget>, Problem>,
+    body: Body,
+) -> Result<Json<StreamedMessage>, Problem> {
+    let upload = Upload(Some(body.into_data_stream()));
+    let (
+        Actor {
+            caller, principal, ..
+        },
+        Params(target),
+    ) = (actor?, target?);
+    let (service, start) = (Arc::clone(&caller.service), target.start(&caller.service)?);
+    let (id, concerned) = (start.id.to_string(), Concerned::from(&principal.account));
+    let concerned = match &start.chat {
+        Chat::Peer(peer) => concerned.account(peer.as_str()),
+        Chat::Room(room) => concerned.room(room.as_str()),
+    };
+    let work = async move { copy(upload, service.start_message(principal, start).await?).await };
+    let number = caller
+        .change("stream_message", concerned, work)
+        .await?
+        .0
+        .to_string();
+    Ok(Json(StreamedMessage { number, id }))
+}
+
+/// An early return drops the writer, which leaves an incomplete message.
+async fn copy(mut upload: Upload, mut writer: Writer) -> Result<Mid, Problem> {
+    let (mut offset, mut undecoded) = (0, Vec::new());
+    loop {
+        let chunk = tokio::select! {
+            outcome = writer.outcome() => return Ok(outcome?),
+            chunk = upload.next() => chunk,
+        };
+        let Some(chunk) = chunk else { break };
+        undecoded.extend_from_slice(&chunk.map_err(|_| Problem::field("body", "the request broke off"))?);
+        let (text, is_valid) = decode(&undecoded);
+        if writer.append(offset, text).is_err() {
+            return Ok(writer.outcome().await?);
+        }
+        if !is_valid {
+            break;
+        }
+        let bytes = text.len();
+        offset += bytes;
+        undecoded.drain(..bytes);
+    }
+    if !undecoded.is_empty() {
+        return Err(Problem::field(
+            "body",
+            "is not UTF-8; any text before the invalid byte is kept as incomplete",
+        ));
+    }
+    // If the stream has just ended for another reason, the outcome names it.
+    drop(writer.finish(None));
+    Ok(writer.outcome().await?)
+}
+
+/// Returns the valid start of `bytes`, and whether the rest can be the start of a character.
+fn decode(bytes: &[u8]) -> (&str, bool) {
+    let text = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let error = std::str::from_utf8(&bytes[text.len()..]).err();
+    (text, error.is_none_or(|error| error.error_len().is_none()))
+}

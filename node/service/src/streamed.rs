@@ -1,0 +1,172 @@
+//! Messages that grow piece by piece. The rules are in [`tim_core::streamed`].
+//!
+//! An adapter holds a [`Writer`], whose pieces are relayed without any I/O or task switch. One task per stream runs its timers,
+//! rechecks its audience, and stores the message at the end.
+
+mod audience;
+mod shared;
+mod task;
+
+use crate::chat::Chat;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use shared::Shared;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tim_catalogue::node::DRAINING;
+use tim_core::feature::Feature;
+use tim_core::id::Mid;
+use tim_core::rate::{Meter, Rate};
+use tim_core::streamed::{Config, Ending};
+use tim_node_runtime::clock;
+use tokio::sync::oneshot;
+
+/// How long a drain waits for open streams to be stored, and how often it checks.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A request to start a streamed message.
+#[derive(Debug)]
+pub struct Start {
+    pub chat: Chat,
+    /// The `id` of the stored message. It is not 0.
+    pub id: i64,
+    pub extend: Option<BTreeMap<String, String>>,
+}
+
+/// The writing end of a stream. Dropping it before [`Self::finish`] leaves an incomplete message.
+pub struct Writer {
+    shared: Arc<Shared>,
+    rate: Option<Rate>,
+    meter: Meter,
+    outcome: oneshot::Receiver<Result<Mid, Error>>,
+}
+
+impl Service {
+    /// Opens a stream, if the principal may send a plain message to the conversation.
+    #[crate::boxed]
+    pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
+        self.require_feature(Feature::StreamedMessages)?;
+        self.refuse_address(&from.account, "a streamed message")?;
+        self.check_chat(&from.account, &start.chat)?;
+        let config = self.stream_config(&start)?;
+        task::command(&self, &start, String::new(), false)?;
+        let slot = self.streamed.admit(&self.runtime, &from.account)?;
+        if self.is_draining() {
+            let detail = "this node is starting or shutting down; start the message on another node";
+            return Err(Error::Unavailable(&DRAINING, detail.to_owned()));
+        }
+        let access = match from.session.is_none() && !from.is_administered {
+            true => Some(Box::pin(self.accounts.access_of(&from)).await?),
+            false => None,
+        };
+        let (audience, recipients) = Box::pin(audience::find(&self, &from, &start.chat, None)).await?;
+        let shared = Arc::new(Shared::new(
+            Arc::clone(&self.runtime),
+            &from.account,
+            &start,
+            config,
+        ));
+        shared.checked(audience.since, recipients);
+        let (reply, outcome) = oneshot::channel();
+        let task = task::Task {
+            service: self,
+            shared: Arc::clone(&shared),
+            from,
+            start,
+            access,
+        };
+        tokio::spawn(async move {
+            let outcome = Box::pin(task.run(audience)).await;
+            drop(slot);
+            // The writer may be gone.
+            drop(reply.send(outcome));
+        });
+        Ok(Writer {
+            shared,
+            rate: config.rate,
+            meter: Meter::default(),
+            outcome,
+        })
+    }
+
+    /// Waits, for a limited time, until the streams of a node that takes no more logins have been stored.
+    #[crate::boxed]
+    pub async fn until_streams_have_ended(&self) {
+        let ended = async {
+            while !self.streamed.is_empty() {
+                tokio::time::sleep(DRAIN_INTERVAL).await;
+            }
+        };
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
+    }
+
+    fn is_draining(&self) -> bool {
+        !self.runtime.takes_logins.load(Ordering::Relaxed)
+    }
+
+    fn stream_config(&self, start: &Start) -> Result<Config, Error> {
+        /// About the memory of an empty entry, so that many small ones count too.
+        const ENTRY_BYTES: usize = 64;
+        let config = &self.runtime.config.streamed_messages;
+        let extend = start.extend.iter().flatten();
+        let extend_bytes: usize = extend
+            .map(|(key, value)| ENTRY_BYTES + key.len() + value.len())
+            .sum();
+        let max = config.message_bytes_max as usize;
+        if extend_bytes >= max {
+            return Err(Error::Invalid(format!(
+                "request.extend: {extend_bytes} bytes leave no room for text; streamed_messages.message_bytes_max is {max}"
+            )));
+        }
+        Ok(Config {
+            bytes_max: max - extend_bytes,
+            idle_ms: u64::from(config.idle_timeout_seconds) * 1_000,
+            duration_ms: u64::from(config.duration_seconds_max) * 1_000,
+            rate: Rate::per_second(config.pieces_per_second),
+        })
+    }
+}
+
+impl Writer {
+    /// Adds `text` after the first `offset` bytes, and relays it. Repeating a failed call gives the same error.
+    pub fn append(&self, offset: usize, text: &str) -> Result<(), Error> {
+        let result = self
+            .shared
+            .update(|stream, now, effects| stream.append(now, (offset, text), effects));
+        result.map_err(|rejection| self.shared.error(rejection))
+    }
+
+    /// Ends the message as complete, if its text has the expected `length`. [`Self::outcome`] tells whether it was stored.
+    pub fn finish(&self, length: Option<usize>) -> Result<(), Error> {
+        let result = self.shared.update(|stream, _, _| stream.finish(length));
+        result.map_err(|rejection| self.shared.error(rejection))
+    }
+
+    /// Waits until the stream has ended for any reason, and succeeds if the complete message is stored. It is cancel-safe, but
+    /// must not be called again after it has returned.
+    pub async fn outcome(&mut self) -> Result<Mid, Error> {
+        let outcome = (&mut self.outcome).await;
+        outcome.unwrap_or_else(|_| Err(Error::overloaded("the node is shutting down")))
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.shared.update(|stream, _, _| stream.ending().is_some())
+    }
+
+    /// Counts a request against `pieces_per_second`. Returns false if the adapter's general rate limit must apply instead.
+    pub fn take_turn(&mut self) -> bool {
+        self.rate
+            .is_none_or(|rate| self.meter.take(&rate, clock::now()).is_ok())
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.shared
+            .update(|stream, _, _| stream.end(Ending::Disconnected));
+    }
+}

@@ -1,0 +1,170 @@
+//! The task of one stream: rechecks it while it is open, then stores it.
+
+use super::Start;
+use super::audience::Audience;
+use super::shared::Shared;
+use crate::accounts::access::Access;
+use crate::chat::Chat;
+use crate::command::Command;
+use crate::error::Error;
+use crate::open_streams::{BATCH_DELAY, CHECK_TIMEOUT};
+use crate::principal::Principal;
+use crate::service::Service;
+use crate::submit::Outcome;
+use crate::tim;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::administration::NOT_AUTHENTICATED;
+use tim_core::id::Mid;
+use tim_core::streamed::{Ending, Rejection};
+use tim_node_runtime::clock;
+use tim_wire::extension::message::INCOMPLETE;
+use tim_wire::structs::message_kind;
+use tim_wire::structs::operation::NORMAL;
+use tim_wire::{ErrorCode, Tid, TimMessage};
+use tokio::time::{sleep, timeout};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The backoff after each temporary failure to store the message, and the time allowed for all attempts.
+const STORE_BACKOFF_MS: [u64; 5] = [250, 500, 1_000, 2_000, 4_000];
+const STORE_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) struct Task {
+    pub(super) service: Arc<Service>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) from: Principal,
+    pub(super) start: Start,
+    /// Set for a bot, which has no session that a revocation would close.
+    pub(super) access: Option<Access>,
+}
+
+impl Task {
+    /// Succeeds if the complete message was stored.
+    pub(super) async fn run(self, audience: Audience) -> Result<Mid, Error> {
+        let ending = tokio::select! {
+            ending = self.shared.until_ended() => ending,
+            () = Box::pin(self.recheck(audience)) => self.shared.until_ended().await,
+        };
+        let text = self.shared.update(|stream, _, _| stream.text().to_owned());
+        let (is_finished, interrupted) = (
+            ending == Ending::Finished,
+            self.shared.error(Rejection::Ended(ending)),
+        );
+        let stored = if is_finished && text.is_empty() {
+            Err(Error::Invalid(
+                "text: empty; a streamed message without text is not stored".to_owned(),
+            ))
+        } else if ending == Ending::Forbidden || text.is_empty() {
+            Err(interrupted.clone())
+        } else {
+            let detail = "storing the streamed message timed out; check the history before sending it again";
+            let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(&text, !is_finished))).await;
+            stored.unwrap_or_else(|_| Err(Error::overloaded(detail)))
+        };
+        self.shared.close(stored.is_ok());
+        self.service.streamed.count_ended(match stored {
+            Ok(_) if is_finished => "complete",
+            Ok(_) => "incomplete",
+            Err(_) => "discarded",
+        });
+        stored.and_then(|mid| if is_finished { Ok(mid) } else { Err(interrupted) })
+    }
+
+    /// Returns after it has ended the stream.
+    async fn recheck(&self, mut audience: Audience) {
+        loop {
+            sleep(CHECK_INTERVAL.saturating_sub(BATCH_DELAY)).await;
+            if self.service.is_draining() {
+                return self.shared.update(|stream, _, _| stream.end(Ending::Drain));
+            }
+            let since = clock::now();
+            let refresh = async {
+                if audience.is_due(since) {
+                    self.require_access().await?;
+                }
+                audience
+                    .refresh(&self.service, &self.from, &self.start.chat, since)
+                    .await
+            };
+            match timeout(CHECK_TIMEOUT, refresh).await {
+                Ok(Ok(recipients)) => self.shared.checked(since, recipients),
+                Ok(Err(refusal)) if !refusal.is_temporary() => return self.shared.forbid(refusal),
+                // The stream holds its text back until a check succeeds.
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+    }
+
+    async fn require_access(&self) -> Result<(), Error> {
+        if let Some(access) = self.access
+            && Box::pin(self.service.accounts.is_revoked(&self.from.account, access)).await?
+        {
+            let detail = "the bot credential was revoked, so the streamed message is not stored";
+            return Err(Error::refused(
+                ErrorCode::PermissionDenied,
+                &NOT_AUTHENTICATED,
+                detail,
+            ));
+        }
+        Ok(())
+    }
+
+    /// The home recognises a retry by the message's ID and content.
+    async fn store(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
+        let mut backoff = STORE_BACKOFF_MS.into_iter();
+        loop {
+            match (self.submit(text, is_incomplete).await, backoff.next()) {
+                (Err(error), Some(wait_ms)) if error.is_temporary() => {
+                    sleep(Duration::from_millis(wait_ms)).await
+                }
+                (result, _) => return result,
+            }
+        }
+    }
+
+    async fn submit(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
+        if is_incomplete {
+            // Deleting an account disconnects its writers, which must then leave nothing.
+            self.service.accounts.require(&self.from.account).await?;
+        }
+        self.require_access().await?;
+        let command = command(&self.service, &self.start, text.to_owned(), is_incomplete)?;
+        match self.service.submit(&self.from, command).await? {
+            Outcome::Stored { mid, .. } => Ok(mid),
+            _ => Err(Error::overloaded("the streamed message was not stored")),
+        }
+    }
+}
+
+/// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added afterwards.
+pub(super) fn command(
+    service: &Service,
+    start: &Start,
+    text: String,
+    is_incomplete: bool,
+) -> Result<Command, Error> {
+    let mut message = TimMessage {
+        od_type: NORMAL,
+        id: Some(start.id),
+        data_string: Some(text),
+        extend: start.extend.clone(),
+        ..TimMessage::default()
+    };
+    match &start.chat {
+        Chat::Peer(peer) => {
+            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())))
+        }
+        Chat::Room(room) => {
+            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())))
+        }
+    }
+    let mut command = tim::message_command(&service.runtime.ids, message)?;
+    if is_incomplete && let Command::SendDirect { body, .. } | Command::SendToRoom { body, .. } = &mut command
+    {
+        body.0
+            .extend
+            .get_or_insert_default()
+            .insert(INCOMPLETE.to_owned(), "1".to_owned());
+    }
+    Ok(command)
+}
