@@ -1,4 +1,4 @@
-//! Transient events for sessions that opted in: `changed`, `read` and `typing`.
+//! Transient events for sessions that opted in: `changed`, `pins`, `read` and `typing`.
 //!
 //! They are best effort. `changed` and `read` wait in bounded queues that keep one item per conversation, and a client
 //! recovers a lost one with its next sync.
@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use futures::StreamExt as _;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::change::{Change, Scope};
@@ -54,21 +54,26 @@ fn in_room(event: TimEvent, room: &RoomId) -> TimEvent {
 #[crate::boxed]
 pub async fn run(service: Arc<Service>) {
     let (service, databases) = (&*service, &service.runtime.databases);
+    let send_changes = |kind: &'static str, batch: HashMap<ConversationId, Change>| {
+        let send = move |(conversation, change)| {
+            service.attempt(kind, Box::pin(service.send_change(kind, conversation, change)))
+        };
+        futures::stream::iter(batch).for_each_concurrent(CONCURRENCY, send)
+    };
     let changes = async {
         loop {
-            let batch = futures::stream::iter(databases.changes.take().await);
-            let send = |(conversation, change)| {
-                service.attempt(
-                    event::CHANGED,
-                    Box::pin(service.send_change(conversation, change)),
-                )
-            };
-            batch.for_each_concurrent(CONCURRENCY, send).await;
+            send_changes(event::CHANGED, databases.changes.take().await).await;
             let dropped = databases.take_dropped_changes();
             if dropped > 0 {
                 let metrics = &service.runtime.metrics;
                 metrics.client_events(dropped, event::CHANGED, "dropped");
             }
+            tokio::time::sleep(COALESCE_FOR).await;
+        }
+    };
+    let pins = async {
+        loop {
+            send_changes(event::PINS, databases.pin_changes.take().await).await;
             tokio::time::sleep(COALESCE_FOR).await;
         }
     };
@@ -84,6 +89,7 @@ pub async fn run(service: Arc<Service>) {
     };
     tokio::select! {
         () = changes => {}
+        () = pins => {}
         () = reads => {}
     }
 }
@@ -169,8 +175,13 @@ impl Service {
         self.runtime.metrics.client_events(1, kind, outcome);
     }
 
-    async fn send_change(&self, conversation: ConversationId, change: Change) -> Result<(), Error> {
-        let (event, mut recipients) = (event_of(event::CHANGED, None), change.affected);
+    async fn send_change(
+        &self,
+        kind: &str,
+        conversation: ConversationId,
+        change: Change,
+    ) -> Result<(), Error> {
+        let (event, mut recipients) = (event_of(kind, None), change.affected);
         if let Some([one, other]) = &change.parties {
             for account in recipients {
                 let peer = if account == *one { other } else { one };
