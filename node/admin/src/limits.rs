@@ -13,6 +13,9 @@ use tim_catalogue::{administration as causes, node as node_causes};
 /// Serves a request if there is a place for it, and for as long as it may take.
 pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
     let served = in_time(&state, async {
+        let bot = state.access.bot_credential(request.headers());
+        let bot_place = bot.map(|_| state.access.bot_places.try_acquire());
+        let _bot_place = bot_place.transpose().map_err(|_| too_many())?;
         let _place = state.access.places.try_acquire().map_err(|_| too_many())?;
         Ok(next.run(request).await)
     });

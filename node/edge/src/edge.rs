@@ -2,7 +2,6 @@
 
 use crate::pool::Pool;
 use crate::small_readers::SmallReaders;
-use crate::throttle::Throttle;
 use crate::wheel::Wheel;
 use std::sync::Arc;
 use tim_config::NodeConfig;
@@ -10,8 +9,8 @@ use tim_core::session;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::backlog::Backlog;
 use tim_node_runtime::listener::Admission;
-use tim_node_service::Service;
 use tim_node_service::comings::Comings;
+use tim_node_service::{Service, Throttle};
 
 /// The client port's limits, timers and handles.
 #[derive(Debug)]
@@ -29,7 +28,7 @@ pub struct Edge {
     pub(crate) inbound: Arc<Pool>,
     /// Frames that clients have not read yet.
     pub(crate) outbound: Arc<Pool>,
-    pub(crate) throttle: Throttle,
+    pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
 }
 
@@ -45,7 +44,7 @@ impl Edge {
             submitted: Arc::new(Backlog::new(limits.submitted_bytes_per_node_max as usize)),
             inbound: Pool::new(limits.inbound_bytes_per_node_max as usize),
             outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
-            throttle: Throttle::new(config),
+            throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
             runtime,
             service,

@@ -19,7 +19,6 @@ mod registration;
 mod route;
 mod session;
 mod small_readers;
-mod throttle;
 mod unread;
 mod unstored;
 mod upgrade;

@@ -5,7 +5,7 @@ use crate::access::AdminState;
 use crate::problem::Problem;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use futures::future::BoxFuture;
 use std::marker::PhantomData;
 use std::net::IpAddr;
@@ -59,13 +59,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
         let service = started(state)?;
         let from = address(parts)?;
-        let presented = parts
-            .headers
-            .get(header::AUTHORIZATION)
-            .and_then(|value| value.to_str().ok())
-            .and_then(|value| value.split_once(' '))
-            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
-            .map(|(_, token)| token.trim());
+        let presented = bearer(&parts.headers);
         let refused = |who: Option<&str>, problem: &Problem| {
             Observed::refused(Interface::Api, &service, (who, from), problem.name());
         };
@@ -80,6 +74,13 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
             needs: PhantomData,
         })
     }
+}
+
+/// Returns the token of a request.
+pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = value.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
 /// The node, once its parts are there.
@@ -125,6 +126,14 @@ fn is_enough<N: Needs>(name: &str, role: Role) -> Result<(), Problem> {
 }
 
 impl Caller<Admin> {
+    /// A bot whose credential has been verified. The audit log identifies it by its account.
+    pub(super) fn bot(service: Arc<Service>) -> Self {
+        Self {
+            role: Role::Read,
+            ..Self::console_user("(bot)", service, Interface::Api)
+        }
+    }
+
     /// A console user who has given its password.
     pub(crate) fn console_user(name: &str, service: Arc<Service>, interface: Interface) -> Self {
         Self {

@@ -1,6 +1,7 @@
 //! Who may call the administrators' interfaces: tokens and console users of the configuration and of a file of their own, and
 //! whoever has the token that was made with the cluster.
 
+mod actor;
 mod caller;
 mod concerned;
 mod console;
@@ -8,6 +9,7 @@ mod file;
 mod observed;
 mod state;
 
+pub(super) use actor::Actor;
 pub(super) use caller::{Admin, Caller, Operate, Read, address, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
@@ -16,7 +18,7 @@ pub use state::AdminState;
 use crate::problem::Problem;
 use arc_swap::ArcSwap;
 use aws_lc_rs::hmac;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use console::User;
@@ -26,7 +28,7 @@ use std::sync::Arc;
 use tim_catalogue::{Report, administration as causes};
 use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
 use tim_node_runtime::random;
-use tim_node_service::accounts::Asker;
+use tim_node_service::accounts::{Asker, credentials};
 use tim_node_service::address_rate::AddressRate;
 use tim_node_service::{Error, Service};
 use tokio::sync::Semaphore;
@@ -73,6 +75,8 @@ pub struct Access {
     failures: AddressRate,
     /// Places for requests that are served at once.
     pub(super) places: Semaphore,
+    /// Bots may take half of those, so that they cannot lock administrators out.
+    pub(super) bot_places: Semaphore,
     /// Requests that may wait for one of these, where they may.
     pub(super) waiting: Semaphore,
     /// Places for WebSockets.
@@ -178,6 +182,7 @@ impl Access {
             password_tags: hmac::Key::new(hmac::HMAC_SHA256, &random::bytes::<TAG_KEY_BYTES>()),
             failures: AddressRate::per_minute(key, per_minute),
             places: Semaphore::new(config.requests_max as usize),
+            bot_places: Semaphore::new(config.requests_max.div_ceil(2) as usize),
             waiting: Semaphore::new(WAITING_MAX),
             sockets: Arc::new(Semaphore::new(config.websockets_max as usize)),
             config: config.clone(),
@@ -200,6 +205,12 @@ impl Access {
         }
     }
 
+    /// Returns a request's token if it has the form of a bot's credential, and is not an administrator's.
+    pub(super) fn bot_credential<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
+        let token = caller::bearer(headers).filter(|token| token.starts_with(credentials::BOT_PREFIX));
+        token.filter(|token| self.known.load().by_token(token).is_none())
+    }
+
     /// Who presents a token.
     fn by_token(
         &self,
@@ -219,6 +230,15 @@ impl Access {
             return Ok(caller);
         }
         self.failures.take(from, &service.runtime.metrics)?;
+        if presented.starts_with(credentials::BOT_PREFIX) {
+            let observed =
+                "a bot credential is valid only to send, stream, edit, react and upload as its account";
+            return Err(Problem::new(
+                StatusCode::FORBIDDEN,
+                &causes::ROLE_TOO_LOW,
+                observed,
+            ));
+        }
         Err(wrong("unknown token"))
     }
 

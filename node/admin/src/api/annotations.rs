@@ -3,7 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::messages::bytes;
-use crate::access::{Admin, Caller, Concerned};
+use crate::access::{Actor, Concerned};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -66,66 +66,65 @@ impl NewReaction {
 }
 
 /// Edits a direct message on behalf of its author.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
     operation_id = "editMessage", params(("account" = String, Path, description = "Account ID of the author."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit(
-    caller: Caller<Admin>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    actor: Actor,
+    Path((_, peer, number)): Path<(String, String, String)>,
     Body(given): Body<MessageEdit>,
 ) -> Result<StatusCode, Problem> {
     let chat = Chat::Peer(operations::account("peer", &peer)?);
-    send(&caller, (&account, chat, &number), given.message()?).await
+    send(actor, (chat, &number), given.message()?).await
 }
 
 /// Edits a room message on behalf of its author, who must be allowed to send to the room.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
     operation_id = "editRoomMessage", params(("account" = String, Path, description = "Account ID of the author."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit_in_room(
-    caller: Caller<Admin>,
-    Path((account, room, number)): Path<(String, String, String)>,
+    actor: Actor,
+    Path((_, room, number)): Path<(String, String, String)>,
     Body(given): Body<MessageEdit>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
-    send(&caller, (&account, chat, &number), given.message()?).await
+    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    send(actor, (chat, &number), given.message()?).await
 }
 
 /// Sets or removes an account's reaction to a direct message.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
     operation_id = "reactToMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react(
-    caller: Caller<Admin>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    actor: Actor,
+    Path((_, peer, number)): Path<(String, String, String)>,
     Body(given): Body<NewReaction>,
 ) -> Result<StatusCode, Problem> {
     let chat = Chat::Peer(operations::account("peer", &peer)?);
-    send(&caller, (&account, chat, &number), given.message()?).await
+    send(actor, (chat, &number), given.message()?).await
 }
 
 /// Sets or removes a member's reaction to a room message.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
     operation_id = "reactToRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react_in_room(
-    caller: Caller<Admin>,
-    Path((account, room, number)): Path<(String, String, String)>,
+    actor: Actor,
+    Path((_, room, number)): Path<(String, String, String)>,
     Body(given): Body<NewReaction>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
-    send(&caller, (&account, chat, &number), given.message()?).await
+    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    send(actor, (chat, &number), given.message()?).await
 }
 
 /// Addresses an edit or a reaction, and submits it.
 async fn send(
-    caller: &Caller<Admin>,
-    (account, chat, number): (&str, Chat, &str),
+    Actor { caller, principal }: Actor,
+    (chat, number): (Chat, &str),
     mut message: TimMessage,
 ) -> Result<StatusCode, Problem> {
-    let actor = rooms::actor("account", account, None)?;
     message.mid = Some(operations::message_number(number)?.0.cast_signed());
-    let concerned = Concerned::from(&actor.account);
+    let concerned = Concerned::from(&principal.account);
     let concerned = match &chat {
         Chat::Peer(peer) => {
             (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())));
@@ -142,7 +141,12 @@ async fn send(
     };
     let service = Arc::clone(&caller.service);
     let command = tim::message_command(&service.runtime.ids, message)?;
-    let work = async move { service.submit(&actor, command).await.map_err(Problem::of_message) };
+    let work = async move {
+        service
+            .submit(&principal, command)
+            .await
+            .map_err(Problem::of_message)
+    };
     caller.change(operation, concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -52,6 +52,12 @@ impl LocalAccounts {
         Arc::clone(&held.meter)
     }
 
+    /// Returns the meter that an account's sessions share, if it has any here.
+    pub fn meter_of(&self, account: &AccountId) -> Option<SharedMeter> {
+        let part = self.part(account).lock();
+        part.get(account).map(|held| Arc::clone(&held.meter))
+    }
+
     /// A session has ended.
     pub fn leave(&self, account: &AccountId, session: SessionId) {
         let mut part = self.part(account).lock();

@@ -1,19 +1,29 @@
 //! Rate limits on requests, and the commands that are disabled.
 
+use crate::error::Limit;
 use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
 use tim_config::NodeConfig;
+use tim_core::id::{AccountId, DeviceClass};
 use tim_core::rate::{Meter, Rate, TooFast};
 use tim_core::time::Moment;
-use tim_node_service::Limit;
+use tim_node_runtime::expiring::ExpiringCache;
+
+/// The most meters of bots that are tracked.
+const BOT_METERS_MAX: u64 = 100_000;
+/// A bot's meter restarts after this time, which allows one more burst.
+const BOT_METER_LIFETIME: Duration = Duration::from_mins(10);
 
 /// How often sessions, accounts, and all of a node together may ask for something, and what nobody may ask for.
 #[derive(Debug)]
-pub(crate) struct Throttle {
+pub struct Throttle {
     session: (Limit, Option<Rate>),
     account: (Limit, Option<Rate>),
     node: (Limit, Option<Rate>),
     /// Of this node.
     meter: Mutex<Meter>,
+    bots: ExpiringCache<(AccountId, Option<DeviceClass>), Arc<Mutex<Meter>>>,
     /// One bit per command.
     off: u128,
 }
@@ -33,6 +43,7 @@ impl Throttle {
             ),
             node: rate("limits.node_requests_per_second", limits.node_requests_per_second),
             meter: Mutex::default(),
+            bots: ExpiringCache::new(BOT_METERS_MAX, BOT_METER_LIFETIME),
             off: config.sessions.commands_off.iter().fold(0, |off, number| {
                 off | 1_u128.checked_shl(u32::from(*number)).unwrap_or(0)
             }),
@@ -40,7 +51,7 @@ impl Throttle {
     }
 
     /// Lets one request pass, or says which limit it reaches; who is refused uses nothing up.
-    pub(crate) fn take(
+    pub fn take(
         &self,
         session: &mut Meter,
         account: &mut Meter,
@@ -65,8 +76,13 @@ impl Throttle {
         Ok(())
     }
 
+    /// Returns the meter of a bot's device or of its account, which have no session to hold it.
+    pub(crate) fn bot_meter(&self, account: &AccountId, device: Option<DeviceClass>) -> Arc<Mutex<Meter>> {
+        self.bots.get_with((account.clone(), device), Arc::default)
+    }
+
     /// Whether a command is switched off.
-    pub(crate) fn is_off(&self, number: u8) -> bool {
+    pub fn is_off(&self, number: u8) -> bool {
         1_u128
             .checked_shl(u32::from(number))
             .is_some_and(|bit| self.off & bit != 0)

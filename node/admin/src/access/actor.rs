@@ -1,0 +1,72 @@
+//! The extractor for routes that act as the account in their path.
+
+use super::{Admin, AdminState, Caller, Interface, Observed, address, started};
+use crate::problem::Problem;
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use std::net::IpAddr;
+use tim_catalogue::{administration as causes, protocol};
+use tim_core::id::AccountId;
+use tim_node_service::{Error, Principal, Service};
+
+/// An administrator who acts for `{account}`, or that account's bot.
+#[derive(Debug)]
+pub(crate) struct Actor {
+    /// Audits the call. For a bot it grants nothing, so the route must act only through `principal`.
+    pub(crate) caller: Caller<Admin>,
+    pub(crate) principal: Principal,
+}
+
+impl FromRequestParts<AdminState> for Actor {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
+        let params = RawPathParams::from_request_parts(parts, state).await.ok();
+        let named = params.iter().flatten().find(|(key, _)| *key == "account");
+        let account = named.and_then(|(_, account)| AccountId::new(account).ok());
+        let Some(token) = state.access.bot_credential(&parts.headers) else {
+            let caller = Caller::from_request_parts(parts, state).await?;
+            let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
+            let principal = Principal::administered(account, None);
+            return Ok(Self { caller, principal });
+        };
+        let (service, from) = (started(state)?, address(parts)?);
+        let principal = admit_bot(&service, (token, from), account).await;
+        let principal = principal.inspect_err(|problem| {
+            Observed::refused(Interface::Api, &service, (None, from), problem.name())
+        })?;
+        let caller = Caller::bot(service);
+        Ok(Self { caller, principal })
+    }
+}
+
+async fn admit_bot(
+    service: &Service,
+    (token, from): (&str, IpAddr),
+    account: Option<AccountId>,
+) -> Result<Principal, Problem> {
+    let bot = service.authenticate_bot(token, from).await;
+    let bot = bot.map_err(|error| match error {
+        Error::WrongToken => {
+            let observed = "the bot credential is invalid, has expired or was revoked";
+            Problem::new(StatusCode::UNAUTHORIZED, &causes::NOT_AUTHENTICATED, observed)
+        }
+        Error::Banned { .. } => Problem::new(
+            StatusCode::UNAUTHORIZED,
+            &protocol::ACCOUNT_BLOCKED,
+            error.to_string(),
+        ),
+        error => error.into(),
+    })?;
+    service.count_bot_request(&bot)?;
+    if account.as_ref() != Some(&bot.account) {
+        let observed = "a bot credential acts only as its own account";
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            &causes::ROLE_TOO_LOW,
+            observed,
+        ));
+    }
+    Ok(bot)
+}

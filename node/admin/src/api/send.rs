@@ -1,0 +1,140 @@
+//! Messages on behalf of an account.
+
+use super::OrProblem;
+use super::body::Body;
+use super::history::{Message, shown};
+use super::messages::bytes;
+use crate::access::{Actor, Concerned};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_node_service::tim;
+use tim_wire::extension::TimHistoryItem;
+use tim_wire::extension::message::{ATTACHMENT, MENTIONS, REPLY_TO};
+use tim_wire::structs::message_kind;
+use tim_wire::{Tid, TimMessage};
+use utoipa::ToSchema;
+
+/// A message. Set either `peer` or `room`, and at least one of `text`, `data` and `attachment`.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NewMessage {
+    /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's messages.
+    id: i64,
+    /// ID of the recipient.
+    peer: Option<String>,
+    /// Room ID.
+    room: Option<String>,
+    /// Message text.
+    text: Option<String>,
+    /// Binary payload, base64-encoded.
+    data: Option<String>,
+    /// Operation type: 1 (default), or an application-defined value from 31 to 127.
+    operation: Option<i8>,
+    /// Application-defined payload type.
+    data_type: Option<i16>,
+    /// Application-defined key-value pairs.
+    extend: Option<BTreeMap<String, String>>,
+    /// The `number` of the message that this one replies to.
+    reply_to: Option<u64>,
+    /// IDs of the mentioned accounts, or `["*"]` for all members of a room.
+    mentions: Option<Vec<String>>,
+    /// ID of a completed upload for the same conversation.
+    attachment: Option<String>,
+}
+
+/// The message that is stored under an ID.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SentMessage {
+    message: Message,
+    /// Whether the message has been erased since an earlier request stored it. It then has no content.
+    deleted: bool,
+}
+
+impl NewMessage {
+    /// Returns the message without a recipient.
+    fn content(self) -> Result<TimMessage, Problem> {
+        if self.text.is_none() && self.data.is_none() && self.attachment.is_none() {
+            return Err(Problem::field("text", "text, data or attachment is required"));
+        }
+        if self.reply_to.is_some_and(|number| number.cast_signed() <= 0) {
+            return Err(Problem::field("replyTo", "must be the number of a message"));
+        }
+        let mentions = self.mentions.unwrap_or_default();
+        if mentions.iter().any(|id| id.is_empty() || id.contains(',')) {
+            return Err(Problem::field(
+                "mentions",
+                "each element must be one account ID, or *",
+            ));
+        }
+        let operation = tim::system_operation(self.operation.unwrap_or_default());
+        let mut extend = self.extend.unwrap_or_default();
+        for (key, value) in [
+            (REPLY_TO, self.reply_to.map(|number| number.to_string())),
+            (MENTIONS, (!mentions.is_empty()).then(|| mentions.join(","))),
+            (ATTACHMENT, self.attachment),
+        ] {
+            extend.extend(value.map(|value| (key.to_owned(), value)));
+        }
+        let data = self.data.map(|data| bytes("data", &data)).transpose()?;
+        Ok(TimMessage {
+            od_type: operation.map_err(|observed| Problem::field("operation", &observed))?,
+            id: Some(self.id),
+            data_string: self.text,
+            data_binary: data.map(Into::into),
+            udtype: self.data_type,
+            extend: (!extend.is_empty()).then_some(extend),
+            ..TimMessage::default()
+        })
+    }
+}
+
+/// Sends a message as an account, to an account or a room.
+///
+/// The first request with an `id` wins. Any later one for the same conversation stores nothing, whatever its content, and
+/// returns the stored message with status 200. An administrator needs no friendship between the accounts; a bot has an
+/// ordinary user's permissions.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+    operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender.")),
+    request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),
+        (status = 200, description = "An earlier request has stored a message with this `id`.", body = SentMessage), OrProblem))]
+pub(super) async fn send(
+    Actor { caller, principal }: Actor,
+    Body(mut given): Body<NewMessage>,
+) -> Result<(StatusCode, Json<SentMessage>), Problem> {
+    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&principal.account));
+    let recipient = (given.peer.take(), given.room.take());
+    let mut message = given.content()?;
+    let concerned = match recipient {
+        (Some(peer), None) => {
+            let peer = operations::account("peer", &peer)?;
+            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())));
+            concerned.account(peer.as_str())
+        }
+        (None, Some(room)) => {
+            let room = rooms::room_id(&service, "room", &room)?;
+            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())));
+            concerned.room(room.as_str())
+        }
+        _ => return Err(Problem::field("peer", "set either peer or room")),
+    };
+    let work = async move { Ok(service.send_once(&principal, message).await?) };
+    let sent = caller.change("send_message", concerned, work).await?;
+    let status = match sent.is_repeat {
+        true => StatusCode::OK,
+        false => StatusCode::CREATED,
+    };
+    let item = TimHistoryItem {
+        message: sent.message,
+        ..TimHistoryItem::default()
+    };
+    let stored = SentMessage {
+        message: shown(item),
+        deleted: sent.is_erased,
+    };
+    Ok((status, Json(stored)))
+}

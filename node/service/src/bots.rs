@@ -1,0 +1,42 @@
+//! Requests that carry a bot's credential instead of belonging to a session.
+
+use crate::accounts::Asker;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use std::net::IpAddr;
+use tim_node_runtime::clock;
+use tim_node_runtime::session::Sender;
+use tim_wire::Tid;
+
+impl Service {
+    /// Verifies a bot's credential, and returns its account as an ordinary user.
+    #[crate::boxed]
+    pub async fn authenticate_bot(&self, token: &str, from: IpAddr) -> Result<Principal, Error> {
+        let holder = self
+            .accounts
+            .verify_bot_credential(token, Asker::client(from))
+            .await?;
+        let sender = Sender::new(Tid {
+            domain: holder.domain,
+            ..Tid::of(holder.account.as_str())
+        });
+        Ok(Principal::user(holder.account, &sender, holder.class))
+    }
+
+    /// Counts a bot's request like a frame of a session. Its account's rate is shared with that account's sessions on this node.
+    pub fn count_bot_request(&self, bot: &Principal) -> Result<(), Error> {
+        let throttle = &self.throttle;
+        let device = throttle.bot_meter(&bot.account, Some(bot.class));
+        let account = self.runtime.local_accounts.meter_of(&bot.account);
+        let account = account.unwrap_or_else(|| throttle.bot_meter(&bot.account, None));
+        let taken = throttle.take(&mut device.lock(), &mut account.lock(), clock::now());
+        taken.map_err(|(limit, too_fast)| {
+            self.runtime.metrics.limit_reached(limit.key);
+            Error::RateLimited {
+                limit: *limit,
+                wait_ms: too_fast.wait_ms,
+            }
+        })
+    }
+}
