@@ -8,7 +8,9 @@ mod dispatch;
 mod encryption;
 pub mod events;
 mod history;
+mod invitations;
 mod moderation;
+mod pins;
 mod push;
 pub mod receipts;
 

@@ -6,10 +6,14 @@ use crate::audience::Audiences;
 use crate::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
 use crate::online_news::OnlineNews;
+use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
 use crate::relationship_rates::RelationshipRates;
+use crate::search_limits::SearchLimits;
+use crate::send_hook::SendHook;
 use crate::signal_queue::Signals;
+use crate::throttle::Throttle;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
@@ -24,9 +28,13 @@ pub struct Service {
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
+    pub throttle: Arc<Throttle>,
+    pub(crate) send_hook: Option<SendHook>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) signals: Signals,
+    pub(crate) streamed: Arc<OpenStreams>,
+    pub(crate) search_limits: SearchLimits,
     pub(crate) open_requests: OpenRequests,
     pub(crate) relationship_rates: RelationshipRates,
 }
@@ -39,7 +47,11 @@ impl Service {
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
             push: Arc::new(push),
+            throttle: Arc::new(Throttle::new(&runtime.config)),
+            send_hook: SendHook::start(&runtime),
             network,
+            streamed: Arc::default(),
+            search_limits: SearchLimits::new(&runtime.config.search),
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),

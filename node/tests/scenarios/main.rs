@@ -43,11 +43,14 @@ mod accounts {
     //! Who may log in, how often, and how an account ends.
 
     mod account_deletion;
+    mod credentials;
     mod external_records;
+    mod find_account;
     mod issuer_accounts;
     mod json_web_tokens;
     mod login_callback;
     mod login_tokens;
+    mod profile_events;
     mod remembered_passwords;
     mod revocation;
     mod sessions;
@@ -62,6 +65,8 @@ mod administration {
     mod admin_tls;
     mod administered_rooms;
     mod administrators;
+    mod bots;
+    mod send_hook;
     mod server_api;
     mod system_messages;
     mod webhook_refusals;
@@ -150,6 +155,8 @@ mod messenger {
     mod lifecycle;
     mod lists;
     mod messages;
+    mod rooms;
+    mod streamed;
 }
 
 mod privacy {

@@ -13,6 +13,8 @@ mod attachments;
 mod blocks;
 mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod bots;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod cluster;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod conversations;
@@ -24,16 +26,24 @@ mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod invitations;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod moderation;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod pins;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod push;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rooms;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rosters;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod send;
 mod sessions;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
@@ -58,7 +68,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         description = "Manages accounts, rosters, rooms, history, blocks, sessions, system messages and virtual \
          rooms. Any node serves requests for the whole cluster. Each operation requires a token \
          with at least the role in its security requirement. From lowest to highest, the roles are \
-         read, operate and admin.",
+         read, operate and admin. The role bot is the credential of the account in the path.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
@@ -83,6 +93,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         push::list,
         push::register,
         push::unregister,
+        bots::issue,
+        send::send,
         messages::tell,
         messages::send_as,
         virtual_rooms::create,
@@ -123,11 +135,27 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         moderation::delete_room_message,
         moderation::mute,
         moderation::configure,
+        moderation::remove_reaction,
+        invitations::list,
+        invitations::accept,
+        invitations::decline,
+        invitations::create_link,
+        invitations::revoke_links,
+        invitations::join_by_link,
+        pins::list,
+        pins::pin,
+        pins::unpin,
+        pins::list_in_room,
+        pins::pin_in_room,
+        pins::unpin_in_room,
         attachments::usage,
         attachments::begin_upload,
         attachments::send,
         attachments::of_accounts,
         attachments::of_room,
+        conversations::search,
+        streamed_messages::write,
+        attachments::copy,
         cluster::overview,
     ),
     components(schemas(problem::Document)),
@@ -141,7 +169,9 @@ impl Modify for Token {
     fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
         let bearer = HttpBuilder::new()
             .scheme(HttpAuthScheme::Bearer)
-            .description(Some("A token created with `tim-node admin-token`."));
+            .description(Some(
+                "A token created with `tim-node admin-token`, or a bot credential.",
+            ));
         let components = api.components.get_or_insert_default();
         components.add_security_scheme("token", SecurityScheme::Http(bearer.build()));
     }
@@ -208,9 +238,14 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .merge(files())
         .merge(conversations::routes())
         .merge(content())
+        .merge(invitations::routes())
+        .merge(pins::routes())
         .fallback(nothing)
         .method_not_allowed_fallback(no_such_method)
         .layer(middleware::from_fn_with_state(state, limits::within))
+        // A streamed body has its own limits.
+        .merge(streamed_messages::routes())
+        .method_not_allowed_fallback(no_such_method)
 }
 
 /// Rosters, rooms and what was said.
@@ -253,9 +288,11 @@ fn people() -> Router<AdminState> {
         .route("/rooms/{room}/history", get(history::of_room))
 }
 
-/// Edits, reactions and moderation.
+/// Messages, edits, reactions and moderation.
 fn content() -> Router<AdminState> {
     Router::new()
+        .route("/accounts/{account}/bot-credentials", post(bots::issue))
+        .route("/accounts/{account}/messages", post(send::send))
         .route(
             "/accounts/{account}/history/{peer}/{number}",
             put(annotations::edit).delete(moderation::delete_message),
@@ -276,12 +313,17 @@ fn content() -> Router<AdminState> {
             "/rooms/{room}/history/{number}",
             delete(moderation::delete_room_message),
         )
+        .route(
+            "/rooms/{room}/history/{number}/reactions/{account}",
+            delete(moderation::remove_reaction),
+        )
         .route("/rooms/{room}/muted/{account}", put(moderation::mute))
         .route("/rooms/{room}/settings", patch(moderation::configure))
 }
 
 fn files() -> Router<AdminState> {
     Router::new()
+        .route("/accounts/{account}/attachment-copies", post(attachments::copy))
         .route(
             "/accounts/{account}/attachments",
             get(attachments::usage).post(attachments::begin_upload),

@@ -1,14 +1,16 @@
 //! Validates the fields of a command 98 request and calls its use case.
 
+mod accounts;
+mod inbox;
 mod network;
 mod privacy;
+mod rooms;
 
 use super::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim;
-use tim_core::conversation::RoomConfiguration;
 use tim_core::id::{Mid, RoomId};
 use tim_store::push::DeviceId;
 use tim_wire::IdScheme;
@@ -17,7 +19,7 @@ use tim_wire::extension::{TimRequest, TimResponse, op};
 /// The page size of a request without a `limit`.
 const LIMIT_DEFAULT: u32 = 50;
 
-const OPS: [&str; 29] = [
+const OPS: [&str; 46] = [
     op::INFO,
     op::CONVERSATIONS,
     op::HISTORY,
@@ -47,6 +49,23 @@ const OPS: [&str; 29] = [
     op::JOIN_NETWORK,
     op::LEAVE_NETWORK,
     op::ADDRESS_TOKEN,
+    op::SEARCH,
+    op::HIDE,
+    op::CLEAR_HISTORY,
+    op::PIN_MESSAGE,
+    op::PINS,
+    op::REMOVE_REACTION,
+    op::ACCEPT_INVITATION,
+    op::DECLINE_INVITATION,
+    op::CREATE_LINK,
+    op::REVOKE_LINKS,
+    op::JOIN_BY_LINK,
+    op::FIND_ACCOUNT,
+    op::DEVICE_CREDENTIAL,
+    op::COPY_ATTACHMENT,
+    op::START_MESSAGE,
+    op::APPEND_MESSAGE,
+    op::FINISH_MESSAGE,
 ];
 
 /// Returns the name of an operation for telemetry, which must not hold a client's own text.
@@ -75,11 +94,8 @@ impl Service {
                 let page = self.conversations(principal, token, limit(&request)?, bytes_max);
                 response = page.await?;
             }
-            op::HISTORY => {
-                let (chat, limit) = (chat()?, limit(&request)?);
-                let before = request.mid.map(|_| mid(&request)).transpose()?;
-                let page = self.message_history(principal, &chat, before, limit, bytes_max);
-                response = page.await?;
+            op::HISTORY | op::SEARCH | op::HIDE | op::CLEAR_HISTORY => {
+                response = Box::pin(self.inbox_request(principal, &request, bytes_max)).await?;
             }
             op::READ => self.mark_read(principal, &chat()?, mid(&request)?).await?,
             op::RECEIPTS => {
@@ -91,19 +107,20 @@ impl Service {
                     .await?;
             }
             op::TYPING => self.typing(principal, &chat()?).await?,
-            op::MUTE_MEMBER => {
-                let room = room(ids, &request)?;
-                let member = tim::account(ids, request.account.as_deref(), "request.account")?;
-                let seconds = required(request.seconds, "seconds")?;
-                self.mute_member(principal, &room, &member, seconds).await?;
+            op::MUTE_MEMBER
+            | op::CONFIGURE_ROOM
+            | op::PIN_MESSAGE
+            | op::PINS
+            | op::REMOVE_REACTION
+            | op::ACCEPT_INVITATION
+            | op::DECLINE_INVITATION
+            | op::CREATE_LINK
+            | op::REVOKE_LINKS
+            | op::JOIN_BY_LINK => {
+                response = Box::pin(self.room_request(principal, &request, bytes_max)).await?
             }
-            op::CONFIGURE_ROOM => {
-                let change = RoomConfiguration {
-                    closed: request.closed,
-                    history_hidden: request.history_hidden,
-                };
-                self.configure_room(principal, &room(ids, &request)?, change)
-                    .await?;
+            op::FIND_ACCOUNT | op::DEVICE_CREDENTIAL | op::COPY_ATTACHMENT => {
+                response = Box::pin(self.account_request(principal, &request)).await?;
             }
             op::UPLOAD => {
                 let (chat, name) = (chat()?, required(request.name.as_deref(), "name")?);

@@ -27,8 +27,12 @@ mod push;
 #[cfg(feature = "schema")]
 pub mod reference;
 mod retention;
+mod rooms;
+mod search;
+mod send_hook;
 mod sessions;
 mod storage;
+mod streamed_messages;
 mod telemetry;
 pub mod text;
 mod trust;
@@ -58,8 +62,12 @@ pub use presence::{Presence, Redis};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use push::{Apns, Fcm, Push, WebPush};
 pub use retention::Retention;
+pub use rooms::*;
+pub use search::Search;
+pub use send_hook::*;
 pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
+pub use streamed_messages::StreamedMessages;
 pub use telemetry::Telemetry;
 pub use trust::Trust;
 pub use upgrade::Upgrade;
@@ -99,10 +107,18 @@ pub struct NodeConfig {
     pub presence: Presence,
     /// Accounts and authentication.
     pub accounts: Accounts,
+    /// Invitations to rooms.
+    pub rooms: Rooms,
+    /// Message search.
+    pub search: Search,
+    /// Messages that grow piece by piece.
+    pub streamed_messages: StreamedMessages,
     /// Admin API.
     pub admin: Admin,
     /// Event delivery to webhook endpoints.
     pub webhooks: Webhooks,
+    /// Moderation of messages before they are stored.
+    pub send_hook: SendHook,
     /// Push notifications.
     pub push: Push,
     /// Graceful shutdown.
@@ -138,8 +154,12 @@ impl NodeConfig {
         self.sessions.validate()?;
         self.presence.validate()?;
         self.accounts.validate()?;
+        self.rooms.validate()?;
+        self.search.validate()?;
+        self.streamed_messages.validate()?;
         self.admin.validate()?;
         self.webhooks.validate()?;
+        self.send_hook.validate()?;
         self.push.validate()?;
         self.drain.validate()?;
         self.upgrade.validate()?;
@@ -155,6 +175,7 @@ impl NodeConfig {
         let mut shown = self.clone();
         shown.accounts.hide_secrets();
         shown.admin.hide_secrets();
+        shown.send_hook.hide_secrets();
         // Scripts read this output, so renamed keys keep their released names.
         let mut table = toml::Value::try_from(&shown)?;
         for (path, released, name) in load::ALIASES {

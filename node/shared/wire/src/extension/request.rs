@@ -90,7 +90,7 @@ wire_struct! {
         optional 38 "toRoom" to_room: String,
         /// `startMessage`, `appendMessage`, `finishMessage`: the `id` of the streamed message, chosen by the client.
         optional 39 "messageId" message_id: i64,
-        /// `appendMessage`: the length in UTF-8 bytes of the text before this piece.
+        /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of the whole text.
         optional 40 "offset" offset: i64,
         /// `startMessage`: the message's `extend`.
         optional 41 "extend" extend: BTreeMap<String, String>,
@@ -190,7 +190,7 @@ pub mod op {
     pub const COPY_ATTACHMENT: &str = "copyAttachment";
     /// Starts the streamed message `messageId` in a conversation.
     pub const START_MESSAGE: &str = "startMessage";
-    /// Adds `text` at `offset` to the streamed message `messageId`.
+    /// Adds `text` at `offset` to the streamed message `messageId`. With the request `id` 0, only an error gets a response.
     pub const APPEND_MESSAGE: &str = "appendMessage";
     /// Stores the streamed message `messageId`, and returns its `mid`.
     pub const FINISH_MESSAGE: &str = "finishMessage";

@@ -4,12 +4,14 @@ mod clients;
 mod cluster;
 mod datacenters;
 mod delivery;
+mod send_hook;
 mod storage;
 
 pub use clients::*;
 pub use cluster::*;
 pub use datacenters::*;
 pub use delivery::*;
+pub use send_hook::*;
 pub use storage::*;
 
 use super::Metric;
@@ -22,6 +24,8 @@ pub static METRICS: &[&Metric] = &[
     &SESSION_UNREGISTERED_COUNT,
     &LOGIN_DURATION,
     &REQUEST_DURATION,
+    &STREAMED_COUNT,
+    &STREAMED_ENDED,
     &PASSWORD_CHECKED,
     &PASSWORD_REMEMBERED_COUNT,
     &LIMIT_REFUSED,
@@ -63,6 +67,8 @@ pub static METRICS: &[&Metric] = &[
     &WEBHOOK_EVENTS,
     &WEBHOOK_DURATION,
     &WEBHOOK_LAG,
+    &SEND_HOOK_MESSAGES,
+    &SEND_HOOK_DURATION,
     &PUSH_NOTIFICATIONS,
     &PUSH_FAILING,
     &PUSH_DURATION,
