@@ -1,5 +1,6 @@
 //! Idempotent sending, for callers without a session.
 
+use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
 use crate::principal::Principal;
@@ -8,7 +9,6 @@ use crate::submit::Prepared;
 use crate::tim;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::ContentHash;
-use tim_core::placement;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Tid, TimMessage};
 
@@ -22,13 +22,13 @@ pub struct Sent {
     pub message: TimMessage,
     /// An earlier request has stored it.
     pub is_repeat: bool,
-    /// It has been erased since, and has no content.
+    /// It has been erased since, or the account can no longer read it, so it has no content.
     pub is_erased: bool,
 }
 
 impl Sent {
-    fn of(entry: &Entry, is_repeat: bool) -> Self {
-        let message = tim::stored_message(entry, &entry.sender, false);
+    fn of(entry: &Entry, is_repeat: bool, is_readable: bool) -> Self {
+        let message = tim::stored_message(entry, &entry.sender, false).filter(|_| is_readable);
         Self {
             is_repeat,
             is_erased: message.is_none(),
@@ -55,23 +55,29 @@ impl Service {
             id.ok_or_else(|| Error::Invalid("message.id: must be an integer other than 0".to_owned()))?;
         let not_stored = || Error::Invalid("message.operation: valid: 1, 31 to 127".to_owned());
         let command = tim::message_command(&self.runtime.ids, message)?;
-        let conversation = match &command {
+        let chat = match &command {
             Command::SendDirect {
                 to,
                 operation: Operation::Message | Operation::Application,
                 ..
-            } => placement::direct_conversation(sender, to),
+            } => Chat::Peer(to.clone()),
             Command::SendToRoom {
                 room,
                 operation: RoomOperation::Message | RoomOperation::Application,
                 ..
-            } => placement::room_conversation(room),
+            } => Chat::Room(room.clone()),
             _ => return Err(not_stored()),
         };
+        let conversation = chat.conversation(sender);
         let (databases, identity) = (&self.runtime.databases, (sender, id, ANY_CONTENT));
         // The home would detect a repeat too, but would deliver the new content to recipients that still lack the message.
         if let Some(entry) = databases.sent_entry(&conversation, identity).await? {
-            return Ok(Sent::of(&entry, true));
+            let is_readable = match self.readable(sender, &chat).await {
+                Ok(visibility) => visibility.shows(&entry),
+                Err(Error::Rule(_)) => false,
+                Err(error) => return Err(error),
+            };
+            return Ok(Sent::of(&entry, true, is_readable));
         }
         let mut draft = match self.prepare(principal, command).await? {
             Prepared::Store(draft) => draft,
@@ -88,6 +94,6 @@ impl Service {
             true => databases.sent_entry(&conversation, identity).await?,
             false => None,
         };
-        Ok(Sent::of(first.as_ref().unwrap_or(&*entry), is_repeat))
+        Ok(Sent::of(first.as_ref().unwrap_or(&*entry), is_repeat, true))
     }
 }

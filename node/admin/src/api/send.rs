@@ -51,7 +51,7 @@ pub(super) struct NewMessage {
 #[derive(Serialize, ToSchema)]
 pub(super) struct SentMessage {
     message: Message,
-    /// Whether the message has been erased since an earlier request stored it. It then has no content.
+    /// Whether the message has been erased since an earlier request stored it, or the account can no longer read it. It then has no content.
     deleted: bool,
 }
 

@@ -91,6 +91,14 @@ async fn first_request_with_an_id_wins() {
         it.call(0, &it.admin, ("GET", &history), Value::Null).await.1["messages"],
         json!([one.1["message"]])
     );
+
+    let (path, cleared) = (
+        format!("/accounts/{bot}/conversations/{bob}"),
+        json!({"clearedNumber": one.1["message"]["number"]}),
+    );
+    assert_eq!(it.call(0, &it.admin, ("PATCH", &path), cleared).await.0, 204);
+    let (status, unreadable) = send(&it, 0, as_bot, text(8, "a")).await;
+    assert_eq!((status, &unreadable["message"]["text"]), (200, &Value::Null));
 }
 
 #[tokio::test(start_paused = true)]
