@@ -18,12 +18,11 @@ const CLOSE_RECONNECTING = 4000;
 /**
  * `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected.
  * With a name and password as well, the server checks those if the token is unusable.
- * `credential` comes from `createDeviceCredential`, and needs the same `device.id`. It replaces all other fields.
  */
-export type Credentials =
-  | Account
-  | (Partial<Account> & { token: string | (() => string | Promise<string>) })
-  | (Partial<Account> & { credential: string });
+export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
+
+/** `credential` comes from `createDeviceCredential`, and needs the same `device.id`. It replaces all other fields. */
+export type DeviceCredentials = Partial<Account> & { credential: string };
 
 export type State = Events["state"]["state"];
 
@@ -43,7 +42,7 @@ export interface Socket {
 export interface ConnectionOptions {
   /** One or more WebSocket URLs, such as `ws://127.0.0.1:5080/tim`. */
   url: string | string[];
-  credentials: Credentials;
+  credentials: Credentials | DeviceCredentials;
   /** A stable ID that gives the device its own delivery cursor, a description, and its class for session limits. */
   device?: { id?: string; resource?: string; termtyp?: number };
   /** Opts in to edits, reactions and the events that are not stored, such as `read`, `typing` and `growing`. */

@@ -1,6 +1,6 @@
 export type { DownloadOptions, UploadOptions } from "./attachments.ts";
 export { Client } from "./client.ts";
-export type { Credentials, Socket, State } from "./connection.ts";
+export type { Credentials, DeviceCredentials, Socket, State } from "./connection.ts";
 export type { SavedList } from "./conversation_list.ts";
 export { type DeviceStore, indexedDbStore } from "./device_store.ts";
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "./encryption.ts";
