@@ -91,8 +91,7 @@ fn linked_seeds_cover_what_is_replicated() {
 
 #[test]
 fn cut_seeds_cover_what_is_merged() {
-    let actions =
-        "Send Edit React Revoke Block Ban Mute Pin Clear Hide Add Accept RevokeLinks Post Announcement";
+    let actions = "Send Edit React Revoke Block Mute Pin Clear Hide Add Accept RevokeLinks RemoveReaction Post Announcement";
     require(
         CUT_SEEDS,
         CANDIDATES.skip(1).step_by(2),

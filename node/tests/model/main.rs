@@ -135,10 +135,12 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
     };
     let mut first = None;
     for seed in seeds {
-        if let Err(violation) = runner.run(&generate(seed)).await {
-            eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
-            first.get_or_insert((seed, violation));
-        }
+        let Err(violation) = runner.run(&generate(seed)).await else {
+            eprintln!("seed {seed} passed");
+            continue;
+        };
+        eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
+        first.get_or_insert((seed, violation));
     }
     let (seed, violation) = first?;
     let (history, Violation { rule, detail }) = runner.shrink(generate(seed), violation).await;
@@ -179,7 +181,6 @@ async fn full_ten_thousand_histories() {
             _ => Mode::Cluster,
         };
         let seeds = start.max(batch * 100)..end.min((batch + 1) * 100);
-        check_seeds(mode, seeds.clone().collect()).await;
-        eprintln!("seeds {seeds:?} passed");
+        check_seeds(mode, seeds.collect()).await;
     }
 }

@@ -222,6 +222,7 @@ async fn revocations_hold_after_a_cut() {
         As(0, Modern, RemoveReaction(3, 1)),
         As(1, Classic, Clear(3)),
         As(1, Modern, Hide(Room(0))),
+        As(0, Classic, In(0, Ban(2))),
     ];
     let history: Vec<Step> = (1..).zip(before).chain((STEPS / 2 + 1..).zip(during)).collect();
     let runner = Runner::start(Mode::CutDataCenters, Policy::Plain).await;
