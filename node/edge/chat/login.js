@@ -9,13 +9,13 @@ import { about, socketUrl } from "./server.js";
 import { deviceId, lastingLogin, lastName, session } from "./storage.js";
 import { claim } from "./tabs.js";
 
-/** @import { ClientOptions, Credentials } from "./sdk/index.js" */
+/** @import { ClientOptions, Credentials, DeviceCredentials } from "./sdk/index.js" */
 
 const TERMTYP_BROWSER = 2;
 
 /**
  * Returns a chat whose client is not connected yet.
- * @param {Credentials} credentials
+ * @param {Credentials | DeviceCredentials} credentials
  * @param {string} device
  * @param {Partial<ClientOptions>} [overrides]
  */
@@ -25,7 +25,7 @@ export function createChat(credentials, device = deviceId(), overrides) {
   return new Chat(new Client({ ...options, ...overrides }));
 }
 
-/** @returns {{name: string, credentials: Credentials} | undefined} */
+/** @returns {{name: string, credentials: Credentials | DeviceCredentials} | undefined} */
 export function savedLogin() {
   const [brief, lasting] = [session.get(), lastingLogin.get()];
   if (brief) return { name: brief.name, credentials: brief };
