@@ -271,7 +271,7 @@ def search(options: argparse.Namespace, site: Site, pid: int) -> None:
     port, runs = site.ports["client"], range(SEARCH_RUNS)
     for rooms in options.search_rooms:
         name = f"searcher-{rooms}"
-        title = f"{site.database.title}, {options.search_messages:,} messages in {rooms:,} conversations"
+        title = f"{site.database.title}, {options.search_messages:,} messages, {rooms:,} room(s)"
         register(port, name)
         with closing(Session(port, name)) as session:
             session.catch_up()
@@ -281,7 +281,7 @@ def search(options: argparse.Namespace, site: Site, pid: int) -> None:
             frequent, scans = [full_page(session) for _ in runs], [whole_scan(session) for _ in runs]
             row(f"{title}: first page of a frequent word, ms", spread(frequent), "under 1,000")
             row(f"{title}: first page of a rare word, ms", spread([times[0] for times in scans]), "under 1,000")
-            row(f"{title}: whole scan in {len(scans[-1])} requests, ms", spread([sum(times) for times in scans]))
+            row(f"{title}: whole scan, {len(scans[-1])} request(s), ms", spread([sum(times) for times in scans]))
             pairs = [(delivery_p99(site, pid, None), delivery_p99(site, pid, session)) for _ in runs]
             result = f"{spread([idle for idle, _ in pairs])} / {spread([busy for _, busy in pairs])}"
             row(f"{title}: others' delivery p99 without / with a search, ms", result, "less than doubled")

@@ -441,3 +441,47 @@ async fn block_hides_receipts(site: &Administered, alice: &mut User, bob: &mut U
     );
     assert!(bob.receipts(with_peer(op::RECEIPTS, &alice.id)).await.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn admin_api_pages_forwards_searches_clears_and_hides() {
+    let site = Administered::start(1, "").await;
+    let (alice, bob) = site.cluster.friends("alice", "bob").await;
+    let mut sender = Raw::messenger(site.cluster.nodes[0].client_port, "bob", None, Encoding::Json).await;
+    sender.offline().await;
+    let mut mids = Vec::new();
+    for text in ["one", "two"] {
+        sender.say(&alice, text).await;
+        mids.push(sender.message().await.mid.unwrap());
+    }
+    let path = |rest: &str| format!("/accounts/{alice}/{rest}");
+    let page = administer(
+        &site,
+        "GET",
+        &path(&format!("history/{bob}?after=0&limit=1")),
+        Value::Null,
+    )
+    .await;
+    assert_eq!(
+        (&page["messages"][0]["text"], &page["next"]),
+        (&json!("one"), &json!(mids[0].to_string()))
+    );
+
+    let change = json!({"clearedNumber": mids[0], "hiddenNumber": 0});
+    administer(&site, "PATCH", &path(&format!("conversations/{bob}")), change).await;
+    let list = administer(&site, "POST", &path("conversations"), json!({})).await;
+    assert_eq!(list["conversations"], json!([]));
+    let (search, query) = (path("search"), json!({"text": "O"}));
+    assert_eq!(
+        site.call(0, &site.operate, ("POST", &search), query.clone())
+            .await
+            .0,
+        403
+    );
+    let found = administer(&site, "POST", &search, query).await;
+    let found = found["messages"].as_array().unwrap().iter();
+    assert!(
+        found
+            .map(|one| (&one["peer"], &one["text"]))
+            .eq([(&json!(bob), &json!("two"))])
+    );
+}
