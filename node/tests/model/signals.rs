@@ -143,7 +143,7 @@ impl Expected {
                     after.messages.contains_key(&target),
                 );
             }
-            Request::Clear(target) if before != after => {
+            Request::Clear(target) if before.cleared != after.cleared => {
                 self.add([user], Signal::Changed(after.sent[&target].0), true)
             }
             Request::Hide(chat) => self.add([user], Signal::Changed(chat), !before.is_hidden(user, chat)),
