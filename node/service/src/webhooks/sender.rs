@@ -50,14 +50,10 @@ impl Consumer for Endpoint {
     }
 
     fn limits(&self) -> Limits {
-        let tim_config::Webhooks {
-            batch_max,
-            waiting_max,
-            ..
-        } = self.webhooks.config;
+        let config = &self.webhooks.config;
         Limits {
-            batch_max,
-            waiting_max,
+            batch_max: config.batch_max,
+            waiting_max: config.waiting_max,
         }
     }
 
