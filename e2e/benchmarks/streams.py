@@ -13,7 +13,7 @@ import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from .client import BINARY, EXTENSION, FINAL, MESSAGE, Session, connect, frame, register
+from .client import BINARY, EXTENSION, FINAL, MESSAGE, OFFLINE, OFFLINE_END, Session, connect, frame, register
 from .messenger import in_parallel, serving
 from .node import Site, fresh_site
 from .repartition import row
@@ -116,7 +116,9 @@ def measure(options: argparse.Namespace, site: Site, pid: int, token: str, kind:
 
         readers = [session(number) for number in range(count)]
         for reader in readers:
-            reader.catch_up()
+            reader.write(frame(OFFLINE))
+        for reader in readers:
+            reader.receive(OFFLINE_END)
         writers = [start(number) for number in range(count)]
         # The first piece shows that every stream has started.
         exchange(writers, readers, 1, 0, 1)
