@@ -13,7 +13,18 @@ import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from .client import BINARY, EXTENSION, FINAL, MESSAGE, OFFLINE, OFFLINE_END, Session, connect, frame, register
+from .client import (
+    BINARY,
+    EXTENSION,
+    FINAL,
+    MESSAGE,
+    OFFLINE,
+    OFFLINE_END,
+    Session,
+    connect,
+    frame,
+    register,
+)
 from .messenger import in_parallel, serving
 from .node import Site, fresh_site
 from .repartition import row
