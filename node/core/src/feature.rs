@@ -43,6 +43,16 @@ pub enum Feature {
     StreamedMessages,
     /// Credentials of named devices and bots, and copies of attachments.
     Credentials,
+    /// Mailboxes without accounts, which carry private contacts' messages.
+    Mailboxes,
+    /// Attachments are copied to other data centres and hosts.
+    ReplicatedAttachments,
+    /// Uploads in several requests.
+    ResumableUploads,
+    /// Disk quotas and retention for conversations between addresses.
+    FederatedStorage,
+    /// Rotation of the cluster key, and a directory on any node.
+    ClusterKeyRotation,
 }
 
 impl Feature {
@@ -64,7 +74,12 @@ impl Feature {
             | Self::Invitations
             | Self::PersonalViews
             | Self::StreamedMessages
-            | Self::Credentials => FeatureLevel(3),
+            | Self::Credentials
+            | Self::Mailboxes
+            | Self::ReplicatedAttachments
+            | Self::ResumableUploads
+            | Self::FederatedStorage
+            | Self::ClusterKeyRotation => FeatureLevel(3),
         }
     }
 }
