@@ -76,8 +76,8 @@ function showMessenger(chat, name) {
   const signal = switchTo("messenger");
   let isLoggingOut = false;
   showConnection(client.state ?? "connecting");
-  chat.restore();
-  chat.watchers.add(() => setBusy(name, chat.isUploading));
+  chat.unsent.restore();
+  chat.watchers.add(() => setBusy(name, chat.unsent.isUploading));
   // Reconnecting would take the connection back.
   const yieldToOtherTab = () => client.state !== "online" && otherTab(name) && showPaused(name);
   client.on("state", ({ state, error }) => {
@@ -87,7 +87,7 @@ function showMessenger(chat, name) {
     if (state === "reconnecting") yieldToOtherTab();
     if (state !== "closed") return;
     if (error && !isLoggingOut) return showEnded(name, error);
-    for (const each of [chat, address?.chat]) each?.forget();
+    for (const each of [chat, address?.chat]) each?.unsent.forget();
     if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
     session.set(undefined);
     release(name);

@@ -69,7 +69,7 @@ export function composer(root, chat, conversation, sent) {
   /** @param {string | undefined} text @param {File} [file] */
   function send(text, file) {
     const replyTo = target?.mode === "reply" ? target.item.mid : undefined;
-    chat.send(conversation, { text, file, replyTo, mentions: mentionsIn(text ?? "", chat, conversation) });
+    chat.unsent.send(conversation, { text, file, replyTo, mentions: mentionsIn(text ?? "", chat, conversation) });
     if (replyTo) setTarget(undefined);
     sent();
   }
@@ -100,7 +100,7 @@ export function composer(root, chat, conversation, sent) {
     names.draw();
     if (target?.mode === "edit") return;
     thread.draft = field.value;
-    chat.save();
+    chat.unsent.save();
     if (field.value && conversation.account !== chat.me) chat.client.sendTyping(conversation);
   });
   field.addEventListener("keydown", (event) => {

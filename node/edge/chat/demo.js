@@ -97,7 +97,7 @@ class Pane {
     this.#placeholder.replaceWith(view.node);
     if (hadFocus) view.field.focus();
     chat.on = { change: () => keepFocus(() => view.draw()), notice: toast, message: announce };
-    for (const text of this.#early.splice(0)) chat.send({ account }, { text });
+    for (const text of this.#early.splice(0)) chat.unsent.send({ account }, { text });
     view.draw();
     return view;
   }

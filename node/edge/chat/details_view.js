@@ -104,8 +104,8 @@ export class DetailsView {
       ]);
       if (request !== this.#requests) return;
       this.#room = { ...details.get(room), members, banned };
-      for (const { account } of this.#chat.applicants(room)) {
-        if (members.includes(account)) this.#chat.setApplicant(room, account);
+      for (const { account } of this.#chat.applicants.of(room)) {
+        if (members.includes(account)) this.#chat.applicants.set(room, account);
       }
       this.#chat.changed();
       if (!this.#chat.summary({ room }).encrypted || (await this.#chat.keys.refresh()) !== "ready") return;
@@ -248,10 +248,10 @@ export class DetailsView {
     const count = shown.length < members.length ? t`${shown.length} of ${members.length}` : members.length;
     setText(byId("members-title"), members.length > 0 ? t`Members (${count})` : t`Members`);
 
-    const applicants = chat.applicants(room).map(({ account, text }) => {
+    const applicants = chat.applicants.of(room).map(({ account, text }) => {
       /** @param {Promise<void>} response Another manager may have responded already, so a failure also ends the request. */
       const respond = (response) =>
-        response.finally(() => chat.client.state === "online" && chat.setApplicant(room, account));
+        response.finally(() => chat.client.state === "online" && chat.applicants.set(room, account));
       const accept = this.#action(t`Accept`, () => respond(chat.client.addMember(room, account)));
       const decline = this.#action(t`Decline`, () => respond(chat.client.rejectJoin(room, account)));
       return { account, note: text, actions: [accept, decline], inline: true };

@@ -1,6 +1,6 @@
 // The sidebar: friend requests, invitations and conversations.
 
-import { keyOf } from "./chat.js";
+import { keyOf } from "./summaries.js";
 import { arrowKeys, button, byId, drawAvatar, element, icon, input, keyedList, render, setText } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt, listTime } from "./format.js";
@@ -50,7 +50,7 @@ export function listView(chat) {
 function previewText(chat, summary) {
   const { conversation, contact } = summary;
   const preview = summary.encrypted ? chat.decryptedPreview(summary) : summary.preview;
-  const applicants = chat.applicants(conversation.room).length;
+  const applicants = chat.applicants.of(conversation.room).length;
   if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
   if (contact === "outgoing") return t`Friend request sent`;
   if (contact === "blocked") return t`Blocked`;
@@ -71,13 +71,13 @@ function conversationRow(chat, { conversation }) {
   function update(summary) {
     const { pinned, muted, mentions, timestamp } = summary;
     const isEncrypted = chat.keys.isEncrypted(summary);
-    const [subject, typing, open] = [chat.subject(summary), chat.typing(conversation), selected()];
-    const unread = summary.unread + chat.applicants(conversation.room).length;
+    const [subject, typing, open] = [chat.subject(summary), chat.typing.text(conversation), selected()];
+    const unread = summary.unread + chat.applicants.of(conversation.room).length;
     drawAvatar(avatar, subject);
     setText(name, subject.name);
     setText(time, timestamp > 0 ? listTime(timestamp) : "");
     const isOpen = open && keyOf(open) === keyOf(conversation);
-    const activity = typing || (isOpen ? "" : chat.unfinished(conversation));
+    const activity = typing || (isOpen ? "" : chat.unsent.unfinished(conversation));
     setText(preview, activity || previewText(chat, summary));
     preview.classList.toggle("active", Boolean(activity));
     link.ariaCurrent = isOpen ? "true" : null;

@@ -1,7 +1,7 @@
 // One message: its bubble, reactions, receipt and menu.
 
 import { attachmentView, fileLabel } from "./attachment_view.js";
-import { SYSTEM } from "./chat.js";
+import { SYSTEM } from "./summaries.js";
 import { confirmed, showMenu } from "./dialogs.js";
 import { button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
 import { attempt, whyUnreadable } from "./errors.js";
@@ -135,7 +135,7 @@ function toNodes(parts, named) {
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
-  const original = replyTo ? chat.original(conversation, replyTo) : undefined;
+  const original = replyTo ? chat.threads.original(conversation, replyTo) : undefined;
   const name = original ? chat.author(original.from) : t`Reply`;
   const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
   const text = original?.state === "sent" ? excerpt(original) : absent;
@@ -224,11 +224,11 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   if (item.state === "failed") {
     const discard = () => {
       chat.thread(conversation).discard(item);
-      chat.save();
+      chat.unsent.save();
       chat.changed();
     };
     return showMenu(anchor, [
-      { label: t`Retry`, run: () => chat.retry(conversation, item) },
+      { label: t`Retry`, run: () => chat.unsent.retry(conversation, item) },
       { label: t`Discard`, run: discard, danger: true },
     ]);
   }

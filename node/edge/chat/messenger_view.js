@@ -1,6 +1,6 @@
 // The logged-in page: the sidebar, the open conversation and its details.
 
-import { keyOf, SYSTEM } from "./chat.js";
+import { keyOf, SYSTEM } from "./summaries.js";
 import { showMenu } from "./dialogs.js";
 import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./dom.js";
 import { attempt } from "./errors.js";
@@ -87,7 +87,7 @@ export function messengerView(chat, login, signal, network) {
 
   function closeRoom() {
     if (open?.conversation.room === undefined) return;
-    if (!chat.summary(open.conversation).invited) chat.unload(open.conversation.room);
+    if (!chat.summary(open.conversation).invited) chat.threads.unload(open.conversation.room);
     clearHash();
     navigate();
   }
@@ -173,7 +173,7 @@ export function messengerView(chat, login, signal, network) {
   byId("back").addEventListener("click", () => select());
   byId("details").addEventListener("keydown", ({ key }) => key === "Escape" && toggleDetails());
   addEventListener("hashchange", navigate, { signal });
-  addEventListener("beforeunload", (event) => chat.hasUnsent && event.preventDefault(), { signal });
+  addEventListener("beforeunload", (event) => chat.unsent.isSending && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
   signal.addEventListener("abort", () => {
     open?.view.close();

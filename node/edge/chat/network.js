@@ -63,7 +63,7 @@ export class AddressSession {
     const chat = createChat({ token: () => local.client.network.token() });
     chat.on.change = () => local.changed();
     await chat.client.connect();
-    chat.restore();
+    chat.unsent.restore();
     chat.client.on("state", ({ state, error }) => {
       if (state !== "closed") return;
       this.chat = undefined;

@@ -1,6 +1,6 @@
 // Dialogs that list messages or conversations: search results, pins, forwarding and hidden chats.
 
-import { SYSTEM } from "./chat.js";
+import { SYSTEM } from "./summaries.js";
 import { confirmed, showSheet } from "./dialogs.js";
 import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, setText, toast } from "./dom.js";
 import { attempt, describe } from "./errors.js";

@@ -149,7 +149,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   });
   onSubmit(byId("status-form"), () => {
     const isSent = chat.people.setStatus(input("status").value.trim());
-    chat.save();
+    chat.unsent.save();
     setText(state, isSent ? t`Your status is set.` : t`Your status is set once you are online.`);
   });
   themes.value = theme.get() ?? "";
@@ -175,7 +175,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   });
   byId("log-out").addEventListener("click", async () => {
     const question = t`Some messages are not sent yet. They are lost if you log out now.`;
-    if (chat.hasUnsent && !(await confirmed(question, t`Log out`))) return;
+    if (chat.unsent.isSending && !(await confirmed(question, t`Log out`))) return;
     await stopPush(client).catch(() => {});
     logOut();
   });

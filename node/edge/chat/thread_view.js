@@ -1,6 +1,6 @@
 // An open conversation: the scrolling messages, and below them the composer or the reason why there is none.
 
-import { SYSTEM } from "./chat.js";
+import { SYSTEM } from "./summaries.js";
 import { composer } from "./composer.js";
 import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "./dom.js";
 import { attempt } from "./errors.js";
@@ -144,7 +144,7 @@ export class ThreadView {
     };
     if (mid) this.jumpTo(mid);
     else this.#showFirstUnread();
-    chat.loadExtras(conversation);
+    chat.threads.loadExtras(conversation);
   }
 
   close() {
@@ -189,7 +189,7 @@ export class ThreadView {
     this.#keepPosition(() => {
       find(this.node, ".older", HTMLElement).hidden = complete;
       this.#drawRows(rows);
-      setText(find(this.node, ".typing", HTMLElement), this.#chat.typing(this.#conversation));
+      setText(find(this.node, ".typing", HTMLElement), this.#chat.typing.text(this.#conversation));
       this.#drawDock(summary);
     });
     this.#updateRead();
@@ -293,9 +293,9 @@ export class ThreadView {
     return Number(rows.findLast((row) => row.getBoundingClientRect().bottom <= bottom)?.getAttribute("data-mid") ?? 0);
   }
 
-  /** Resolves to whether it succeeded. @param {Parameters<Chat["load"]>[1]} which */
+  /** Resolves to whether it succeeded. @param {Parameters<Chat["threads"]["load"]>[1]} which */
   async #load(which) {
-    this.#loadFailed = !(await attempt(this.#chat.load(this.#conversation, which)));
+    this.#loadFailed = !(await attempt(this.#chat.threads.load(this.#conversation, which)));
     return !this.#loadFailed;
   }
 
@@ -364,7 +364,7 @@ export class ThreadView {
   /** After an outage, a reader in the middle stays there, and one at the end continues with what is new. */
   #catchUp() {
     const chat = this.#chat;
-    chat.loadExtras(this.#conversation);
+    chat.threads.loadExtras(this.#conversation);
     if (this.#atEnd) {
       const sync = () => chat.client.syncConversations().catch(() => {});
       this.#move(sync, () => this.#showFirstUnread());

@@ -1,0 +1,144 @@
+// Sends messages, and keeps drafts and unconfirmed text across reloads. No DOM.
+
+import { describe } from "./errors.js";
+import { excerpt } from "./format.js";
+import { t } from "./i18n.js";
+import { newMessageId, TimError } from "./sdk/index.js";
+import { savedWork } from "./storage.js";
+
+/** @import { Chat } from "./chat.js" */
+/** @import { Conversation } from "./sdk/index.js" */
+/** @import { Slot, Work } from "./storage.js" */
+/** @import { Item } from "./thread.js" */
+
+const SAVED_UNSENT_MAX = 100;
+
+export class Unsent {
+  /** @type {Slot<Work> | undefined} */
+  #saved;
+  #chat;
+
+  /** @param {Chat} chat */
+  constructor(chat) {
+    this.#chat = chat;
+  }
+
+  /** Whether any message exists only in this page. */
+  get isSending() {
+    return this.#chat.threads.all.some(({ thread }) => thread.items.some(({ state }) => state === "sending"));
+  }
+
+  get isUploading() {
+    const isUpload = (/** @type {Item} */ { state, upload }) => state === "sending" && upload;
+    return this.#chat.threads.all.some(({ thread }) => thread.items.some(isUpload));
+  }
+
+  /** Restores the status, drafts and unsent texts, and saves them from now on. */
+  restore() {
+    this.#saved = savedWork(this.#chat.me);
+    const { status = "", threads = [] } = this.#saved.get() ?? {};
+    if (status) this.#chat.people.setStatus(status);
+    for (const { conversation, draft, unsent } of threads) {
+      const thread = Object.assign(this.#chat.thread(conversation), { draft });
+      // Sending it unasked could be days too late.
+      const failure = { state: "failed", note: t`The page was closed before the server confirmed it.` };
+      for (const content of unsent) Object.assign(thread.addUnsent({ ...content, from: this.#chat.me }), failure);
+    }
+  }
+
+  /** A closed client saves nothing, because another tab may have taken over. */
+  save() {
+    if (this.#chat.client.state === "closed") return;
+    const threads = this.#chat.threads.all.flatMap(({ conversation, thread: { draft, items } }) => {
+      const unsent = items
+        .filter(({ state, upload }) => (state === "sending" || state === "failed") && !upload)
+        .slice(-SAVED_UNSENT_MAX)
+        .map(({ id, text, replyTo, mentions }) => ({ id, text, replyTo, mentions }));
+      return draft || unsent.length > 0 ? { conversation, draft, unsent } : [];
+    });
+    const { status } = this.#chat.people;
+    this.#saved?.set(status || threads.length > 0 ? { status, threads } : undefined);
+  }
+
+  /** Deletes what `save` has stored. */
+  forget() {
+    this.#saved?.set(undefined);
+    this.#saved = undefined;
+  }
+
+  /** Returns the text that is waiting to be sent, for the list. @param {Conversation} conversation */
+  unfinished(conversation) {
+    const thread = this.#chat.threads.loaded(conversation);
+    const failed = thread?.items.findLast(({ state }) => state === "failed");
+    const draft = { text: thread?.draft.trim() };
+    if (draft.text) return t`Draft: ${excerpt(draft)}`;
+    return failed ? t`Not sent: ${failed.upload?.file.name ?? excerpt(failed)}` : "";
+  }
+
+  /**
+   * Shows the message at once. The thread records whether it was stored.
+   * @param {Conversation} conversation
+   * @param {Pick<Item, "text" | "replyTo" | "mentions"> & {file?: File}} content
+   */
+  send(conversation, { file, ...content }) {
+    const upload = file && { file, percent: 0, abort: new AbortController() };
+    return this.#submit(conversation, { ...content, id: newMessageId(), upload });
+  }
+
+  /**
+   * Sends a failed message again. It keeps its ID and its uploaded file, because the server may have stored it.
+   * @param {Conversation} conversation
+   * @param {Item} item
+   */
+  async retry(conversation, item) {
+    const { id, text, replyTo, mentions, upload, state } = item;
+    if (state !== "failed") return;
+    this.#chat.thread(conversation).discard(item);
+    await this.#submit(conversation, { id, text, replyTo, mentions, upload });
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {Pick<Item, "id" | "text" | "replyTo" | "mentions" | "upload">} content
+   */
+  async #submit(conversation, content) {
+    const { id, upload, ...fields } = content;
+    const thread = this.#chat.thread(conversation);
+    const item = thread.addUnsent({ ...content, from: this.#chat.me });
+    this.save();
+    this.#chat.changed();
+    try {
+      if (upload) upload.attachment ??= await this.#upload(conversation, upload);
+      const echo = await this.#chat.client.send(conversation, { ...fields, attachment: upload?.attachment }, { id });
+      thread.stored(item, echo);
+      if (echo.excluded?.length)
+        this.#chat.on.notice(t`Some members cannot read this message. The room's details show why.`);
+    } catch (error) {
+      if (error instanceof TimError && error.kind === "encryption") this.#chat.checkKeys(conversation);
+      // The upload may have expired, or predate the conversation's encryption.
+      if (upload && error instanceof TimError && (error.kind === "rejected" || error.reason === "plainAttachment")) {
+        upload.attachment = undefined;
+      }
+      const note = describe(error, conversation.account === undefined ? "room" : "direct");
+      if (upload?.abort.signal.aborted) thread.discard(item);
+      else thread.failed(item, note);
+      if (item.state === "failed" && this.#chat.client.state !== "closed") this.#chat.on.message(t`Not sent. ${note}`);
+    }
+    this.save();
+    this.#chat.changed();
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {NonNullable<Item["upload"]>} upload
+   */
+  #upload(conversation, upload) {
+    return this.#chat.client.upload(conversation, upload.file, {
+      signal: upload.abort.signal,
+      onProgress: (sent, total) => {
+        upload.percent = total > 0 ? Math.floor((100 * sent) / total) : 100;
+        this.#chat.changed();
+      },
+    });
+  }
+}
