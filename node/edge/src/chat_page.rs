@@ -5,6 +5,7 @@
 //! `require-trusted-types-for` has the browser refuse every attempt.
 
 use crate::edge::Edge;
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
@@ -47,6 +48,36 @@ struct File {
     path: &'static str,
     content_type: &'static str,
     content: &'static [u8],
+}
+
+impl File {
+    fn served(&self) -> Bytes {
+        if self.content_type == SCRIPT {
+            compact(&String::from_utf8_lossy(self.content)).into()
+        } else {
+            Bytes::from_static(self.content)
+        }
+    }
+}
+
+/// Removes indentation and the comments that start a line. Line numbers stay the same.
+///
+/// It does not parse the script, so the text of a template literal must not span lines.
+fn compact(script: &str) -> String {
+    let mut compacted = String::with_capacity(script.len());
+    let mut is_in_comment = false;
+    for mut line in script.lines().map(str::trim_start) {
+        if is_in_comment || line.starts_with("/*") {
+            let rest = line.split_once("*/").map(|(_, rest)| rest);
+            is_in_comment = rest.is_none();
+            line = rest.unwrap_or_default();
+        }
+        if !line.starts_with("//") {
+            compacted.push_str(line);
+        }
+        compacted.push('\n');
+    }
+    compacted
 }
 
 macro_rules! files {
@@ -203,12 +234,13 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
         .route("/chat/", get(|| async { Redirect::permanent("../chat") }))
         .route("/chat/about", get(about));
     FILES.iter().fold(start, |router, file| {
-        let tag = tag(file.content);
+        let content = file.served();
+        let tag = tag(&content);
         router.route(
             file.path,
             get(
                 move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
-                    let mut response = answer(file, &tag, &asked);
+                    let mut response = answer(file, content, &tag, &asked);
                     if let Some(data_centers) = &edge.runtime.data_centers {
                         let members = data_centers.peers().into_iter().chain([data_centers.own()]);
                         let policy = policy_with(members.map(|member| member.client_url));
@@ -259,7 +291,7 @@ fn digest(content: &[u8]) -> String {
     digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn answer(file: &File, tag: &str, asked: &HeaderMap) -> Response {
+fn answer(file: &File, content: Bytes, tag: &str, asked: &HeaderMap) -> Response {
     let known = asked.get_all(header::IF_NONE_MATCH).iter();
     let has_it = known
         .filter_map(|value| value.to_str().ok())
@@ -271,7 +303,7 @@ fn answer(file: &File, tag: &str, asked: &HeaderMap) -> Response {
         return (StatusCode::NOT_MODIFIED, HEADERS, entity).into_response();
     }
     let kind = [(header::CONTENT_TYPE, file.content_type)];
-    (HEADERS, entity, kind, file.content).into_response()
+    (HEADERS, entity, kind, content).into_response()
 }
 
 #[cfg(test)]
@@ -296,6 +328,12 @@ mod tests {
             .replace("img-src 'self'", &format!("img-src 'self' {http}"))
             .replace("media-src 'self'", &format!("media-src 'self' {http}"));
         assert_eq!(policy, expected);
+    }
+
+    #[test]
+    fn compacting_keeps_code_and_line_numbers() {
+        let script = "// a\n/** b */\n  /**\n   * c\n   */\n  /** d */ e(/* f */ \"//\");\n  *g() {}\n";
+        assert_eq!(compact(script), "\n\n\n\n\n e(/* f */ \"//\");\n*g() {}\n");
     }
 
     #[test]
