@@ -29,12 +29,17 @@ test("full_ users with one name on two clusters chat by address, and one moves",
   await press(other, "Local chats");
 
   // An invitation in the local account's form leads to joining.
-  await requestFriend(alice, invitation);
+  await requestFriend(
+    alice,
+    invitation.replace(/(?<=timc1)./, (first) => (first === "q" ? "p" : "q")),
+  );
+  await alice.shows("dialog .error", "This address has a typo.");
+  await submit(alice, invitation);
   const key = await join(alice);
   await pick(alice, "Send request");
   await press(other, "Network chats (1)");
   await other.click("#requests button", "Accept");
-  await other.click("#conversations a", "tim1");
+  await other.click("#conversations a", "timc1");
   await say(other, "hello from the other cluster");
   await receives(alice, "hello from the other cluster");
   await alice.shows("#lock-text", "Verified");

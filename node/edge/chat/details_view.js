@@ -6,6 +6,7 @@ import { compareFingerprints, encryptChat } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
 import { t } from "./i18n.js";
 import { invitation, select } from "./navigation.js";
+import { displayAddress } from "./sdk/index.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
@@ -79,7 +80,7 @@ export class DetailsView {
     const { account, room } = this.#conversation;
     drawAvatar(byId("details-avatar"), subject);
     setText(byId("details-name"), subject.name);
-    setText(byId("details-id"), subject.id);
+    setText(byId("details-id"), displayAddress(subject.id));
     this.#drawSwitches(this.#switches(summary));
     byId("room").hidden = room === undefined;
     if (room !== undefined) this.#drawRoom(room, summary);
@@ -328,7 +329,7 @@ function personRow(chat) {
     current = actions;
     drawAvatar(avatar, { ...chat.people.subject(account), online: chat.people.online.has(account) });
     setText(name, account === chat.me ? t`${shown} (you)` : shown);
-    name.title = account;
+    name.title = displayAddress(account);
     setText(detail, note);
     more.ariaLabel = t`Manage ${shown}`;
     render(controls, [shown, actions.length], () => {

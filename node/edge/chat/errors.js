@@ -44,6 +44,8 @@ const ENCRYPTION = new Map([
     "fingerprintMismatch",
     t`The fingerprint is not the one that the server has for this account. Compare them in person.`,
   ],
+  ["mistypedAddress", t`This address has a typo. Copy it again from its owner.`],
+  ["malformedAddress", t`This is not a complete address. It starts with timc1 and has 63 characters.`],
   ["notReady", t`This device has no encryption keys. Add it in the account settings.`],
 ]);
 

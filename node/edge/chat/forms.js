@@ -9,7 +9,7 @@ import { accountOf } from "./names.js";
 import { invitation, select } from "./navigation.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
 import { avatarUrl } from "./photos.js";
-import { Code, parseAddress } from "./sdk/index.js";
+import { Code, isMeantAsAddress, readAddress } from "./sdk/index.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Field } from "./dialogs.js" */
@@ -80,7 +80,8 @@ export function editProfile({ client, people, me }) {
  */
 export function forms(chat, hasNetwork) {
   const { client } = chat;
-  const addressOf = async (/** @type {string} */ text) => (chat.isAddress ? text : accountOf(client, text));
+  const addressOf = async (/** @type {string} */ text) =>
+    chat.isAddress ? readAddress(text) : accountOf(client, text);
   const accountField = { name: "account", label: chat.isAddress ? t`Address` : t`Login name or address` };
   const textField = { name: "text", label: t`Message (optional)`, optional: true };
 
@@ -89,7 +90,7 @@ export function forms(chat, hasNetwork) {
     addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
       showForm({ title: t`Add a friend`, label: t`Send request`, fields, context: "friend" }, async (value) => {
-        const remote = hasNetwork ? parseAddress(value("account")) : undefined;
+        const remote = hasNetwork && isMeantAsAddress(value("account")) ? readAddress(value("account")) : undefined;
         // The address's session takes over.
         if (remote && !chat.isAddress) return location.assign(`#add=${encodeURIComponent(value("account"))}`);
         const account = remote ?? (await addressOf(value("account")));

@@ -6,6 +6,7 @@ import { attempt } from "./errors.js";
 import { excerpt, listTime } from "./format.js";
 import { t } from "./i18n.js";
 import { hashOf, selected } from "./navigation.js";
+import { displayAddress } from "./sdk/index.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { ConversationSummary } from "./sdk/index.js" */
@@ -116,7 +117,7 @@ function requestRow(chat, { conversation: { account, room = "" } }) {
     const subject = chat.subject(summary);
     drawAvatar(avatar, subject);
     setText(name, subject.name);
-    name.title = subject.id;
+    name.title = displayAddress(subject.id);
     const invitation = summary.invitedBy ? t`${chat.people.name(summary.invitedBy)} invites you` : t`You are invited`;
     setText(greeting, account ? summary.preview?.text || t`Wants to be your friend` : invitation);
     for (const each of actions) each.ariaLabel = `${each.textContent} ${subject.name}`;

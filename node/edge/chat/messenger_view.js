@@ -10,7 +10,7 @@ import { listView } from "./list_view.js";
 import { clearHash, hashOf, parameter, select, selected } from "./navigation.js";
 import { loaded, panels } from "./on_demand.js";
 import { hasPush, subscribe } from "./push.js";
-import { isNetworkId, parseAddress } from "./sdk/index.js";
+import { isMeantAsAddress, isNetworkId } from "./sdk/index.js";
 import { ThreadView } from "./thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
@@ -62,7 +62,7 @@ export function messengerView(chat, login, signal, network) {
     const [friend, key, room, link] = [parameter("add"), parameter("key"), parameter("join"), parameter("link")];
     const [conversation, mid] = [selected(), Number(parameter("mid")?.match(/^\d{1,15}$/)?.[0])];
     const id = friend ?? room ?? link ?? conversation?.account ?? conversation?.room;
-    if (network && id && Boolean(isNetworkId(id) || parseAddress(id)) !== chat.isAddress) {
+    if (network && id && (isNetworkId(id) || isMeantAsAddress(id)) !== chat.isAddress) {
       draw();
       return void attempt(switchSession());
     }

@@ -1,6 +1,6 @@
 // Names, pictures and presence of accounts, and pictures of rooms.
 
-import { isNetworkId } from "./sdk/index.js";
+import { displayAddress, isNetworkId } from "./sdk/index.js";
 
 /** @import { Client } from "./sdk/index.js" */
 
@@ -127,9 +127,10 @@ export class People {
   /** Returns the display name, with part of the address if another known account has it too. @param {string} account */
   publicName(account) {
     const { name = "", look = "" } = this.#profiles.get(account) ?? {};
-    const end = isNetworkId(account) ? account.slice(-SHORT_ADDRESS) : "";
-    if (!look) return account.length > SHORT_ADDRESS ? `${account.slice(0, SHORT_ADDRESS)}…${end}` : account;
-    return (this.#namesakes.get(look) ?? 0) > 1 ? `${name} #${end || account.slice(0, SHORT_ADDRESS)}` : name;
+    const address = isNetworkId(account) ? displayAddress(account) : "";
+    const [start, end] = [(address || account).slice(0, SHORT_ADDRESS), address.slice(-SHORT_ADDRESS)];
+    if (!look) return account.length > SHORT_ADDRESS ? `${start}…${end}` : account;
+    return (this.#namesakes.get(look) ?? 0) > 1 ? `${name} #${end || start}` : name;
   }
 
   /** Returns the profile's own name and picture, once they have arrived. @param {string} account */

@@ -10,6 +10,7 @@ import { editProfile } from "./forms.js";
 import { t } from "./i18n.js";
 import { invitation } from "./navigation.js";
 import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
+import { displayAddress } from "./sdk/index.js";
 import { theme } from "./storage.js";
 
 /** @import { Chat } from "./chat.js" */
@@ -98,7 +99,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
 
   async function showHosts() {
     const { hosts, cluster, invitation = me } = await client.network.status();
-    link.href = invitation.startsWith("tim:") ? invitation : `tim:${me}`;
+    link.href = `tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
     setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
     byId("leave-host").hidden = hosts.length < 2;
   }
@@ -141,7 +142,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
   byId("leave-host").addEventListener("click", leaveHost);
-  setText(byId("my-address"), me);
+  setText(byId("my-address"), displayAddress(me));
   link.href = invitation("add", me);
   link.addEventListener("click", async (event) => {
     event.preventDefault();

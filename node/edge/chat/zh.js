@@ -459,4 +459,7 @@ export default {
   "{0} members": "{0} 位成员",
   "{0} new ↓": "{0} 条新消息 ↓",
   "{0} of {1}": "{0} 人，共 {1} 人",
+  "This address has a typo. Copy it again from its owner.": "这个地址有输入错误。请向对方重新复制。",
+  "This is not a complete address. It starts with timc1 and has 63 characters.":
+    "地址不完整。地址以 timc1 开头，共 63 个字符。",
 };

@@ -1,5 +1,6 @@
 // The operations of the tim protocol, one method each, and those that combine several requests.
 
+import { isMeantAsAddress, readAddress, toAccount } from "./address.ts";
 import { TimError } from "./errors.ts";
 import { exportLines } from "./export.ts";
 import { type HistoryPage, required, toHistoryMessage, toTarget } from "./extension.ts";
@@ -20,7 +21,7 @@ import {
   toMessage,
   toWire,
 } from "./model.ts";
-import { isNetworkId, parseAddress } from "./network.ts";
+import { isNetworkId } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
 import {
   checkSearch,
@@ -163,7 +164,7 @@ export class Client extends Management {
   /** Yields messages, newest first, and fetches pages as needed. `before` is an exclusive `mid`. */
   async *history(conversation: Conversation, { before = Infinity, pageSize = 50 } = {}): AsyncGenerator<Message> {
     const { account, room } = conversation;
-    const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
+    const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: toAccount(account) };
     for (;;) {
       // A page starts with the message at `reqInt`, which is dropped here.
       const payload = {
@@ -196,9 +197,9 @@ export class Client extends Management {
 
   /** Sends a friend request, or accepts one. An address may pass an invitation, and its greeting is not delivered. */
   async addFriend(account: string, greeting = ""): Promise<void> {
-    const invited = account.startsWith("tim:") ? parseAddress(account) : undefined;
-    if (invited) await this.network.find(account);
-    await this.#business("silentWrite", Business.AddFriend, { node: invited ?? account, reqStr: greeting });
+    const node = isMeantAsAddress(account) ? readAddress(account) : account;
+    if (node !== account && account.startsWith("tim:")) await this.network.find(account);
+    await this.#business("silentWrite", Business.AddFriend, { node, reqStr: greeting });
   }
 
   /** Ends a friendship, declines a request or lifts a block. */
@@ -381,7 +382,7 @@ export class Client extends Management {
   }
 
   async #change(rtype: number, node: string, node2?: string): Promise<void> {
-    await this.#business("write", rtype, { node, node2 });
+    await this.#business("write", rtype, { node: toAccount(node), node2: node2 && toAccount(node2) });
   }
 
   async #list(rtype: number, node?: string): Promise<string[]> {

@@ -1,5 +1,6 @@
 // `client.encryption`: the account's identity and devices, and trust in its contacts.
 
+import { toAccount } from "./address.ts";
 import type { DeviceKeys, Host } from "./device_keys.ts";
 import { toTarget } from "./extension.ts";
 import type { Conversation, Member } from "./model.ts";
@@ -86,17 +87,17 @@ export class Encryption {
 
   /** Returns another account's identity, if it has one, and pins it on first use. */
   async identity(account: string): Promise<Identity | undefined> {
-    return (await this.#keys.run<Identity | null>("contact", { account })) ?? undefined;
+    return (await this.#keys.run<Identity | null>("contact", { account: toAccount(account) })) ?? undefined;
   }
 
   /** Records that the user has compared the fingerprint over another channel. */
   verify(account: string, fingerprint: string): Promise<void> {
-    return this.#keys.run("verify", { account, fingerprint });
+    return this.#keys.run("verify", { account: toAccount(account), fingerprint });
   }
 
   /** Accepts an account's changed identity, unverified. */
   accept(account: string, fingerprint: string): Promise<void> {
-    return this.#keys.run("accept", { account, fingerprint });
+    return this.#keys.run("accept", { account: toAccount(account), fingerprint });
   }
 
   /** Returns the private names of accounts, which only this account's devices see. */
@@ -106,7 +107,7 @@ export class Encryption {
 
   /** An empty name removes the private one. */
   setName(account: string, name: string): Promise<void> {
-    return this.#keys.run("setName", { account, name });
+    return this.#keys.run("setName", { account: toAccount(account), name });
   }
 
   /** Encrypts a direct conversation, or a new private room without other members. This is final. */
@@ -122,6 +123,6 @@ export class Encryption {
 
   /** Founder only: admits members again after their identity has changed. `addMember` admits new ones. */
   admit(room: string, accounts: string[]): Promise<void> {
-    return this.#keys.run("admit", { room, accounts });
+    return this.#keys.run("admit", { room, accounts: accounts.map(toAccount) });
   }
 }

@@ -1,5 +1,6 @@
 // The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
 
+import { toAccount } from "./address.ts";
 import { TimError } from "./errors.ts";
 import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
 import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
@@ -138,7 +139,7 @@ export interface Response {
 }
 
 export const toTarget = ({ account, room }: Conversation): Target =>
-  account === undefined ? { room } : { peer: account };
+  account === undefined ? { room } : { peer: toAccount(account) };
 
 export const fromTarget = ({ peer = "", room }: Target): Conversation =>
   room === undefined ? { account: peer } : { room };

@@ -1,3 +1,4 @@
+export { displayAddress, isMeantAsAddress, parseAddress, readAddress } from "./address.ts";
 export type { DownloadOptions, UploadOptions } from "./attachments.ts";
 export { Client } from "./client.ts";
 export type { Credentials, DeviceCredentials, Socket, State } from "./connection.ts";
@@ -45,6 +46,5 @@ export {
   type Network,
   type NetworkCluster,
   type NetworkStatus,
-  parseAddress,
 } from "./network.ts";
 export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";

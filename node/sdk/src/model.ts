@@ -1,5 +1,6 @@
 // The types that applications see, and their conversion from and to the wire format.
 
+import { toAccount } from "./address.ts";
 import type { TimError } from "./errors.ts";
 import type { ConversationSummary } from "./extension.ts";
 import { fromBase64, type Int64, type Payload, toBase64, toMillis } from "./wire.ts";
@@ -9,7 +10,7 @@ export type Conversation = { account: string; room?: string } | { room: string; 
 
 /** A string for use as a map key. A private message within a room belongs to the direct conversation. */
 export const conversationId = ({ account, room }: Conversation) =>
-  account === undefined ? `room:${room}` : `account:${account}`;
+  account === undefined ? `room:${room}` : `account:${toAccount(account)}`;
 
 export interface Attachment {
   id: string;
@@ -255,7 +256,7 @@ export function toWire({ account, room }: Conversation, odType: number, content:
   return {
     msType: account === undefined ? MsType.Room : MsType.Direct,
     odType,
-    toTid: account === undefined ? undefined : { node: account },
+    toTid: account === undefined ? undefined : { node: toAccount(account) },
     roomTid: room === undefined ? undefined : { node: room },
     dataString: content.text,
     dataBinary: content.data && toBase64(content.data),

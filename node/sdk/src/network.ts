@@ -34,9 +34,6 @@ export type JoinMode = "new" | "add" | "only";
 /** Whether an account ID is an address, or a room ID that of a room across clusters. */
 export const isNetworkId = (id: string) => /^tim1[a-z2-7]{52}([a-z2-7]{8})?$/.test(id);
 
-/** Returns the address in an invitation, or the text itself if it is an address. */
-export const parseAddress = (text: string) => /^(?:tim:)?(tim1[a-z2-7]{52})(?:\?|$)/.exec(text)?.[1];
-
 export class Network {
   #host: Host;
   #keys: DeviceKeys;

@@ -1,4 +1,5 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { isMeantAsAddress, readAddress, toAccount } from "./address.js";
 import { TimError } from "./errors.js";
 import { exportLines } from "./export.js";
 import { required, toHistoryMessage, toTarget } from "./extension.js";
@@ -6,7 +7,7 @@ import { forwardedContent } from "./forward.js";
 import { Management } from "./management.js";
 import { collect, MessageWriter } from "./message_writer.js";
 import { asContent, newMessageId, OdType, toMessage, toWire, } from "./model.js";
-import { isNetworkId, parseAddress } from "./network.js";
+import { isNetworkId } from "./network.js";
 import { CHANGE_PASSWORD } from "./outbox.js";
 import { checkSearch, searchPage, startSearch, } from "./search.js";
 import { Command, toBase64 } from "./wire.js";
@@ -101,7 +102,7 @@ await this.call({ kind: "write", command: Command.Burn, payload: { ...toWire(con
 }
 async *history(conversation, { before = Infinity, pageSize = 50 } = {}) {
 const { account, room } = conversation;
-const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
+const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: toAccount(account) };
 for (;;) {
 const payload = {
 ...of,
@@ -127,10 +128,10 @@ friends() {
 return this.#list(Business.Friends);
 }
 async addFriend(account, greeting = "") {
-const invited = account.startsWith("tim:") ? parseAddress(account) : undefined;
-if (invited)
+const node = isMeantAsAddress(account) ? readAddress(account) : account;
+if (node !== account && account.startsWith("tim:"))
 await this.network.find(account);
-await this.#business("silentWrite", Business.AddFriend, { node: invited ?? account, reqStr: greeting });
+await this.#business("silentWrite", Business.AddFriend, { node, reqStr: greeting });
 }
 removeFriend(account) {
 return this.#change(Business.RemoveFriend, account);
@@ -267,7 +268,7 @@ return this.call({ kind: "write", command: Command.VirtualRoom, payload: { rtype
 return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
 }
 async #change(rtype, node, node2) {
-await this.#business("write", rtype, { node, node2 });
+await this.#business("write", rtype, { node: toAccount(node), node2: node2 && toAccount(node2) });
 }
 async #list(rtype, node) {
 return (await this.#business("query", rtype, { node })).flatMap((frame) => frame.nodelist ?? []);

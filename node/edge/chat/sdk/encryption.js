@@ -1,4 +1,5 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { toAccount } from "./address.js";
 import { toTarget } from "./extension.js";
 import { loadModule } from "./wasm.js";
 export class Encryption {
@@ -44,19 +45,19 @@ async fingerprint() {
 return (await this.#keys.exist()) ? ((await this.#keys.run("fingerprint")) ?? undefined) : undefined;
 }
 async identity(account) {
-return (await this.#keys.run("contact", { account })) ?? undefined;
+return (await this.#keys.run("contact", { account: toAccount(account) })) ?? undefined;
 }
 verify(account, fingerprint) {
-return this.#keys.run("verify", { account, fingerprint });
+return this.#keys.run("verify", { account: toAccount(account), fingerprint });
 }
 accept(account, fingerprint) {
-return this.#keys.run("accept", { account, fingerprint });
+return this.#keys.run("accept", { account: toAccount(account), fingerprint });
 }
 async names() {
 return new Map(Object.entries((await this.#keys.exist()) ? await this.#keys.run("names") : {}));
 }
 setName(account, name) {
-return this.#keys.run("setName", { account, name });
+return this.#keys.run("setName", { account: toAccount(account), name });
 }
 async enable(conversation) {
 await this.#keys.run("enable", { chat: toTarget(conversation) });
@@ -66,6 +67,6 @@ members(room) {
 return this.#keys.run("members", { room });
 }
 admit(room, accounts) {
-return this.#keys.run("admit", { room, accounts });
+return this.#keys.run("admit", { room, accounts: accounts.map(toAccount) });
 }
 }

@@ -1,8 +1,9 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { toAccount } from "./address.js";
 import { TimError } from "./errors.js";
 import { toMessage } from "./model.js";
 import { fromBase64, toMillis } from "./wire.js";
-export const toTarget = ({ account, room }) => account === undefined ? { room } : { peer: account };
+export const toTarget = ({ account, room }) => account === undefined ? { room } : { peer: toAccount(account) };
 export const fromTarget = ({ peer = "", room }) => room === undefined ? { account: peer } : { room };
 export function toSummary(wire, me) {
 return {

@@ -1,6 +1,7 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { toAccount } from "./address.js";
 import { fromBase64, toBase64, toMillis } from "./wire.js";
-export const conversationId = ({ account, room }) => account === undefined ? `room:${room}` : `account:${account}`;
+export const conversationId = ({ account, room }) => account === undefined ? `room:${room}` : `account:${toAccount(account)}`;
 const NOTICES = {
 4: "friendRequest",
 5: "friendAdded",
@@ -51,7 +52,7 @@ extend = { ...extend, [Key.Attachment]: content.attachment.id };
 return {
 msType: account === undefined ? MsType.Room : MsType.Direct,
 odType,
-toTid: account === undefined ? undefined : { node: account },
+toTid: account === undefined ? undefined : { node: toAccount(account) },
 roomTid: room === undefined ? undefined : { node: room },
 dataString: content.text,
 dataBinary: content.data && toBase64(content.data),

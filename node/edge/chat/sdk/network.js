@@ -2,7 +2,6 @@
 import { TimError } from "./errors.js";
 import { loadModule, toTimError } from "./wasm.js";
 export const isNetworkId = (id) => /^tim1[a-z2-7]{52}([a-z2-7]{8})?$/.test(id);
-export const parseAddress = (text) => /^(?:tim:)?(tim1[a-z2-7]{52})(?:\?|$)/.exec(text)?.[1];
 export class Network {
 #host;
 #keys;
