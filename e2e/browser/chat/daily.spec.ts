@@ -197,6 +197,24 @@ test("full_ audio plays, and is forwarded; a chat is hidden, found again and cle
   expect(await readFile(await (await download).path())).toEqual(wave());
 });
 
+test("full_ a hidden chat is blocked and unblocked", async ({ open, logIn }) => {
+  const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
+  await bob.addFriend(await addressOf(alice));
+  await press(alice, "Accept bob");
+  await choose(alice, "bob");
+  await confirmInDetails(alice, "Block");
+  await alice.shows("#actions button", "Unblock");
+  await press(alice, "Hide chat");
+  await expect(alice.at("#conversations .name")).toHaveText(["Notes to self"]);
+  await reload(alice);
+  await startNew(alice, "Hidden chats");
+  await pick(alice, "bob");
+  await press(alice, "Unblock");
+  await alice.shows(".restriction", "Only friends can message each other.");
+  await confirmInDetails(alice, "Block");
+  await alice.shows("#actions button", "Unblock");
+});
+
 test("full_ an owner invites, shares and revokes a link, removes a reaction and announces", async ({ open, logIn }) => {
   const [[alice, carol], bob] = await Promise.all([users(open, ["alice", "carol"]), peer(logIn, "bob")]);
   const room = await createRoom(alice, "news");

@@ -73,6 +73,7 @@ export class Chat {
       ({ conversation }) =>
         conversation && this.threads.loaded(conversation)?.members && this.threads.loadMembers(conversation),
     );
+    on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
     on("system", (message) => this.#receivedFromSystem(message));
     on("edited", (edit) => this.threads.loaded(edit.conversation)?.edit(edit));
@@ -252,10 +253,16 @@ export class Chat {
       this.#updateFriends();
       Object.assign(this, { synced: true, syncError: "" });
       this.people.loadPrivateNames().catch(console.warn);
+      this.#refreshHidden();
     } catch (error) {
       this.syncError = describe(error);
     }
     this.changed();
+  }
+
+  /** A block or its end does not return a hidden chat to the list, so no sync reports it. @param {Conversation} [changed] */
+  #refreshHidden(changed) {
+    if (this.hidden && !(changed && this.#listed.has(keyOf(changed)))) this.loadHidden().catch(() => {});
   }
 
   /** A conversation that leaves the list may have been cleared too. @param {readonly ConversationSummary[]} list */
