@@ -5,14 +5,16 @@ import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { Keys } from "./keys.js";
+import { loaded } from "./on_demand.js";
 import { People } from "./people.js";
 import { isNetworkId, mentionsAccount } from "./sdk/index.js";
-import { keyOf, SYSTEM, unlisted } from "./summaries.js";
+import { isPrivate, keyOf, SYSTEM, unlisted } from "./summaries.js";
 import { CHAT_MESSAGE } from "./thread.js";
 import { Threads } from "./threads.js";
 import { Typing } from "./typing.js";
 import { Unsent } from "./unsent.js";
 
+/** @import { PrivateChats } from "./private_chats.js" */
 /** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
 
@@ -37,6 +39,8 @@ export class Chat {
   watchers = new Set();
   /** The friends and rooms that the list omits. Undefined until they are needed. @type {ConversationSummary[] | undefined} */
   hidden;
+  /** Undefined until the user has a private contact or starts to add one. @type {PrivateChats | undefined} */
+  private;
   /** The keys of the last list. @type {Set<string>} */
   #listed = new Set();
   /** @type {ConversationSummary | undefined} */
@@ -103,9 +107,10 @@ export class Chat {
     }, 0);
   }
 
-  /** The server's list, with system messages first and the notes to self at the latest last. */
+  /** The server's list and the private contacts, with system messages first and the notes to self at the latest last. */
   get conversations() {
-    const listed = this.client.conversations;
+    const listed = [...this.client.conversations, ...(this.private?.summaries ?? [])];
+    if (this.private) listed.sort((one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp);
     const hasNotes = listed.some(({ conversation }) => conversation.account === this.me);
     const notes = hasNotes || this.isAddress ? [] : [unlisted({ account: this.me }, { contact: "self" })];
     return [...(this.#system ? [this.#system] : []), ...listed, ...notes];
@@ -128,7 +133,31 @@ export class Chat {
     const matches = ({ conversation: each }) =>
       each.account === account && (account !== undefined || each.room === room);
     const known = this.conversations.find(matches) ?? this.hidden?.find(matches);
+    if (isPrivate(conversation)) return known ?? unlisted(conversation, { encrypted: true });
     return known ?? unlisted(conversation, account && this.hidden ? { contact: "none" } : {});
+  }
+
+  async loadPrivate() {
+    const [{ PrivateChats }, contacts] = await Promise.all([
+      loaded(import("./private_chats.js")),
+      this.client.privateContacts(),
+    ]);
+    this.private ??= new PrivateChats(this, contacts);
+    return this.private;
+  }
+
+  /** Looks for private contacts that another device has added. The next login or visit repeats a failed attempt. */
+  async findPrivate() {
+    if (this.isAddress || this.client.state !== "online") return;
+    try {
+      if (this.private) await this.private.contacts.sync();
+      else if (await this.client.hasPrivateContacts()) await this.loadPrivate();
+    } catch {}
+  }
+
+  /** Returns the object that carries the conversation's messages. @param {Conversation} conversation */
+  async channel(conversation) {
+    return isPrivate(conversation) ? (this.private ?? this.loadPrivate()) : this.client;
   }
 
   async loadHidden() {
@@ -169,7 +198,8 @@ export class Chat {
    * @param {string} text
    */
   async edit(conversation, mid, text) {
-    this.thread(conversation).edit(await this.client.edit(conversation, mid, { text }));
+    const channel = await this.channel(conversation);
+    this.thread(conversation).edit(await channel.edit(conversation, mid, { text }));
     this.changed();
   }
 
@@ -179,7 +209,8 @@ export class Chat {
    * @param {string} text
    */
   async react(conversation, mid, text) {
-    this.#reacted(await this.client.react(conversation, mid, text));
+    const channel = await this.channel(conversation);
+    this.#reacted(await channel.react(conversation, mid, text));
     this.changed();
   }
 
@@ -195,7 +226,8 @@ export class Chat {
    * @param {Item} item
    */
   async erase(conversation, { mid, from }) {
-    if (from === this.me || conversation.account === undefined) await this.client.revoke(conversation, mid);
+    const channel = await this.channel(conversation);
+    if (from === this.me || conversation.account === undefined) await channel.revoke(conversation, mid);
     else await this.client.burn(conversation, mid);
     this.thread(conversation).erase(mid);
     this.changed();
@@ -206,7 +238,7 @@ export class Chat {
    * @param {number} mid
    */
   async markRead(conversation, mid) {
-    if (conversation.account !== SYSTEM) await this.client.markRead(conversation, mid);
+    if (conversation.account !== SYSTEM) await (await this.channel(conversation)).markRead(conversation, mid);
     else if (this.#system) this.#system = { ...this.#system, unread: 0, readMid: mid };
     this.changed();
   }
@@ -226,7 +258,8 @@ export class Chat {
 
   /** Updates `keys` in the background. A failure is reported when the user next sends. @param {Conversation} conversation */
   checkKeys(conversation) {
-    if (conversation.account !== SYSTEM) this.keys.check(conversation).catch(() => {});
+    if (isPrivate(conversation)) this.keys.refresh().catch(() => {});
+    else if (conversation.account !== SYSTEM) this.keys.check(conversation).catch(() => {});
   }
 
   /** Waits for a change of keys or trust, and loads the messages again that were unreadable. @param {Promise<void>} change */
@@ -234,6 +267,7 @@ export class Chat {
     await change;
     await this.keys.refresh();
     await this.people.loadPrivateNames();
+    this.findPrivate();
     for (const { conversation, thread } of this.threads.all) {
       this.checkKeys(conversation);
       if (!thread.items.some(({ unreadable }) => unreadable)) continue;
@@ -244,6 +278,7 @@ export class Chat {
 
   /** Returns the newest message if it is loaded, and therefore decrypted. @param {ConversationSummary} summary */
   decryptedPreview({ conversation, preview }) {
+    if (isPrivate(conversation)) return preview;
     return preview && this.threads.loaded(conversation)?.find(preview.mid);
   }
 
@@ -254,6 +289,7 @@ export class Chat {
       Object.assign(this, { synced: true, syncError: "" });
       this.people.loadPrivateNames().catch(console.warn);
       this.#refreshHidden();
+      if (!this.private) this.findPrivate();
     } catch (error) {
       this.syncError = describe(error);
     }

@@ -1,11 +1,12 @@
 // The form under a thread: new messages, replies, edits and files.
 
-import { find, isComposing, isSendKey, onSubmit, setText } from "./dom.js";
+import { find, isComposing, isSendKey, onSubmit, setText, toast } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { mentionsIn, suggestions } from "./mentions.js";
 import { panels } from "./on_demand.js";
+import { isPrivate } from "./summaries.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Conversation } from "./sdk/index.js" */
@@ -78,7 +79,8 @@ export function composer(root, chat, conversation, sent) {
   function offerFiles(event, files) {
     if (files.length === 0) return;
     event.preventDefault();
-    if (!form.hidden) attempt(panels().then(({ previewFiles }) => previewFiles(files, send)));
+    if (isPrivate(conversation)) toast(t`Files cannot be sent to a private contact.`);
+    else if (!form.hidden) attempt(panels().then(({ previewFiles }) => previewFiles(files, send)));
   }
 
   onSubmit(form, async () => {
@@ -101,7 +103,8 @@ export function composer(root, chat, conversation, sent) {
     if (target?.mode === "edit") return;
     thread.draft = field.value;
     chat.unsent.save();
-    if (field.value && conversation.account !== chat.me) chat.client.sendTyping(conversation);
+    if (field.value && conversation.account !== chat.me && !isPrivate(conversation))
+      chat.client.sendTyping(conversation);
   });
   field.addEventListener("keydown", (event) => {
     if (isComposing(event)) return;
@@ -114,6 +117,7 @@ export function composer(root, chat, conversation, sent) {
     event.preventDefault();
   });
   find(context, "button", HTMLElement).addEventListener("click", () => setTarget(undefined));
+  find(form, ".attach", HTMLElement).hidden = isPrivate(conversation);
   find(form, ".attach", HTMLElement).addEventListener("click", () => picker.click());
   picker.addEventListener("change", (event) => {
     offerFiles(event, [...(picker.files ?? [])]);

@@ -7,6 +7,7 @@ import { attempt } from "./errors.js";
 import { t } from "./i18n.js";
 import { invitation, select } from "./navigation.js";
 import { displayAddress } from "./sdk/index.js";
+import { isPrivate } from "./summaries.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
@@ -80,18 +81,22 @@ export class DetailsView {
     const { account, room } = this.#conversation;
     drawAvatar(byId("details-avatar"), subject);
     setText(byId("details-name"), subject.name);
+    byId("room").hidden = room === undefined;
+    if (isPrivate(this.#conversation)) {
+      const { identity = "", actions = [] } = this.#chat.private?.details(this.#conversation) ?? {};
+      setText(byId("details-id"), identity);
+      this.#drawSwitches([]);
+      return drawActions(subject, actions);
+    }
     setText(byId("details-id"), displayAddress(subject.id));
     this.#drawSwitches(this.#switches(summary));
-    byId("room").hidden = room === undefined;
     if (room !== undefined) this.#drawRoom(room, summary);
     const actions =
       room === undefined
         ? [...this.#encryptionActions(account ?? "", summary), ...this.#contactActions(account ?? "", summary)]
         : this.#roomActions(room, summary);
     actions.splice(actions.findLastIndex(({ danger }) => !danger) + 1, 0, ...this.#listActions(summary));
-    render(byId("actions"), [subject, actions], () =>
-      actions.map(({ label, run, danger }) => button(label, run, { className: danger ? "danger" : "" })),
-    );
+    drawActions(subject, actions);
   }
 
   async #fetchRoom() {
@@ -294,6 +299,13 @@ export class DetailsView {
       }),
     ];
   }
+}
+
+/** @param {object} subject @param {Action[]} actions */
+function drawActions(subject, actions) {
+  render(byId("actions"), [subject, actions], () =>
+    actions.map(({ label, run, danger }) => button(label, run, { className: danger ? "danger" : "" })),
+  );
 }
 
 /** @param {Switch} first */

@@ -217,10 +217,10 @@ export function saveFile(blob, name) {
 }
 
 /** Copies a link, and returns the notice to show. @param {string} link */
-export async function copyLink(link) {
+export async function copyLink(link, copied = t`The link is copied.`) {
   try {
     await navigator.clipboard.writeText(link);
-    return t`The link is copied.`;
+    return copied;
   } catch {
     // The clipboard needs HTTPS.
     return t`Copy this link: ${link}`;

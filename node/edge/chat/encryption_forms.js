@@ -1,6 +1,6 @@
 // The dialogs of end-to-end encryption: setting up, adding and removing devices, and comparing fingerprints.
 
-import { confirmed, showForm } from "./dialogs.js";
+import { confirmed, showForm, showSheet } from "./dialogs.js";
 import { button, element, saveFile, toast } from "./dom.js";
 import { t } from "./i18n.js";
 
@@ -82,6 +82,18 @@ export async function encryptChat(chat, conversation) {
   if (await confirmed(question, t`Encrypt`)) await chat.encrypt(conversation);
 }
 
+/** @type {(chat: Chat, name: string, fingerprint: string) => Node[]} */
+const fingerprints = (chat, name, fingerprint) => [
+  element("div", {}, element("h3", {}, name), code(fingerprint, "their-fingerprint")),
+  element("div", {}, element("h3", {}, t`You`), code(chat.keys.fingerprint ?? "", "my-fingerprint")),
+];
+
+/** For a private contact, whose identity cannot change. @param {Chat} chat @param {string} name @param {string} fingerprint */
+export function showFingerprints(chat, name, fingerprint) {
+  const advice = paragraph(t`Compare both fingerprints with ${name}, in person or in a call.`);
+  showSheet(t`Fingerprints`, advice, ...fingerprints(chat, name, fingerprint));
+}
+
 /**
  * Verifies an account's identity, or accepts it if it has changed.
  * @param {Chat} chat
@@ -97,11 +109,7 @@ export async function compareFingerprints(chat, account) {
     verified: t`You have verified ${name}.`,
     changed: t`${name} has a new fingerprint. They may have reset their keys, or someone may be impersonating them. Ask them over another channel.`,
   }[trust];
-  const content = [
-    paragraph(advice),
-    element("div", {}, element("h3", {}, name), code(fingerprint, "their-fingerprint")),
-    element("div", {}, element("h3", {}, t`You`), code(chat.keys.fingerprint ?? "", "my-fingerprint")),
-  ];
+  const content = [paragraph(advice), ...fingerprints(chat, name, fingerprint)];
   const label = trust === "changed" ? t`Accept the change` : t`They match`;
   await showForm({ title: t`Fingerprints`, label, content, fields: [] }, async () => {
     await chat.changeKeys(encryption[trust === "changed" ? "accept" : "verify"](account, fingerprint));

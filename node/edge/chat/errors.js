@@ -29,6 +29,7 @@ const SENTENCES = new Map([
   ["pin 4111", t`A chat can have 10 pinned messages. Unpin one first.`],
   ["TIM-P112", t`This server does not store files.`],
   ["TIM-P132", t`The invitation has expired or was withdrawn. Ask for a new one.`],
+  ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],
   ["password 4102", t`The password is wrong.`],
   ["password 4105", t`The password is wrong.`],
   ["stream 4104", t`This is not a stream ID.`],
@@ -46,6 +47,14 @@ const ENCRYPTION = new Map([
   ],
   ["mistypedAddress", t`This address has a typo. Copy it again from its owner.`],
   ["malformedAddress", t`This is not a complete address. It starts with timc1 and has 63 characters.`],
+  ["damagedInvitation", t`This invitation is damaged or incomplete. Copy all of it again.`],
+  ["expiredInvitation", t`This invitation has expired. Ask for a new one.`],
+  ["usedInvitation", t`This invitation has already been used. Ask for a new one.`],
+  ["withdrawnInvitation", t`This invitation was withdrawn. Ask for a new one.`],
+  ["ownInvitation", t`This is your own invitation. Send it to your contact.`],
+  ["mailboxesUnreachable", t`The server is unreachable, or does not offer private contacts. Try again later.`],
+  ["insecureUrl", t`This contact’s server does not encrypt connections, so this page cannot use it.`],
+  ["messageTooLong", t`This message is too long. Split it.`],
   ["notReady", t`This device has no encryption keys. Add it in the account settings.`],
 ]);
 
@@ -83,7 +92,7 @@ export function describe(error, context) {
   if (error.kind === "loggedOut") {
     return t`You were logged out by a login elsewhere, a password change or an administrator.`;
   }
-  if (error.code === undefined && (error.kind === "timeout" || error.kind === "disconnected")) {
+  if (error.code === undefined && !error.reason && (error.kind === "timeout" || error.kind === "disconnected")) {
     return t`The server is not responding. Check your connection and try again.`;
   }
   const known =

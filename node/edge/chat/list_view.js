@@ -1,6 +1,6 @@
 // The sidebar: friend requests, invitations and conversations.
 
-import { keyOf } from "./summaries.js";
+import { isPrivate, keyOf } from "./summaries.js";
 import { arrowKeys, button, byId, drawAvatar, element, icon, input, keyedList, render, setText } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt, listTime } from "./format.js";
@@ -55,6 +55,7 @@ function previewText(chat, summary) {
   if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
   if (contact === "outgoing") return t`Friend request sent`;
   if (contact === "blocked") return t`Blocked`;
+  if (!preview && isPrivate(conversation)) return chat.private?.restriction(conversation) ?? t`No messages yet`;
   if (!preview && summary.encrypted) return t`End-to-end encrypted`;
   if (!preview) return contact === "self" ? t`Keep notes and files here` : t`No messages yet`;
   const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
@@ -87,6 +88,7 @@ function conversationRow(chat, { conversation }) {
       const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
       badge.append(element("span", { className: "unseen" }, t` unread`));
       return [
+        isPrivate(conversation) ? element("span", { className: "tag" }, t`Private`) : "",
         isEncrypted ? icon("lock", t`Encrypted`) : "",
         muted ? icon("muted", t`Muted`) : "",
         pinned ? icon("pinned", t`Pinned`) : "",

@@ -1,7 +1,7 @@
 // One message: its bubble, reactions, receipt and menu.
 
 import { attachmentView, fileLabel } from "./attachment_view.js";
-import { SYSTEM } from "./summaries.js";
+import { isPrivate, SYSTEM } from "./summaries.js";
 import { confirmed, showMenu } from "./dialogs.js";
 import { button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
 import { attempt, whyUnreadable } from "./errors.js";
@@ -160,7 +160,7 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, t
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement) => void} */
 function drawMeta(
   { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted, incomplete },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued },
   { peerReadMid },
   target,
 ) {
@@ -170,6 +170,7 @@ function drawMeta(
     const readers = [...thread.receipts].flatMap(([account, read]) => (account !== from && read >= mid ? account : []));
     const isRead = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid);
     if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
+    else if (queued) [symbol, receipt] = ["sending", t`Waiting to send`];
     else if (!isRead) [symbol, receipt] = ["sent", t`Sent`];
     else
       [symbol, receipt] = ["read", conversation.account === undefined ? t`Read by ${names(chat, readers)}` : t`Read`];
@@ -234,7 +235,9 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   }
   const isMine = item.from === chat.me;
   const erase = async () => {
-    const question = t`Delete this message for everyone? This cannot be undone.`;
+    const question = isPrivate(conversation)
+      ? t`Delete this message, and ask your contact’s devices to do the same?`
+      : t`Delete this message for everyone? This cannot be undone.`;
     if (await confirmed(question, t`Delete`)) await attempt(chat.erase(conversation, item));
   };
   /** @type {Action[]} */
@@ -245,8 +248,9 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
     actions.push({ label: t`Copy`, run: () => attempt(navigator.clipboard.writeText(text)) });
   const [{ account, room }, { mid }, { moderator }] = [conversation, item, chat.summary(conversation)];
   const forward = () => attempt(panels().then(({ showForward }) => showForward(chat, conversation, mid)));
-  if (!item.unreadable) actions.push({ label: t`Forward`, run: forward });
-  if (!chat.isAddress && (account === undefined ? moderator : canWrite())) {
+  const isOnServer = !isPrivate(conversation);
+  if (isOnServer && !item.unreadable) actions.push({ label: t`Forward`, run: forward });
+  if (isOnServer && !chat.isAddress && (account === undefined ? moderator : canWrite())) {
     const isPinned = chat.thread(conversation).pins.includes(mid);
     actions.push({
       label: isPinned ? t`Unpin` : t`Pin`,
@@ -263,7 +267,7 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   if (removals.length > 0) {
     actions.push({ label: t`Remove a reaction`, run: () => showMenu(anchor, removals.slice(-REMOVALS_MAX)) });
   }
-  if (isMine || account !== undefined || moderator) {
+  if (isMine || (account !== undefined && isOnServer) || moderator) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
   }
   const reactions = REACTIONS.map((label) => {

@@ -1,6 +1,6 @@
 // The logged-in page: the sidebar, the open conversation and its details.
 
-import { keyOf, SYSTEM } from "./summaries.js";
+import { isLocal, isPrivate, keyOf, SYSTEM } from "./summaries.js";
 import { showMenu } from "./dialogs.js";
 import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./dom.js";
 import { attempt } from "./errors.js";
@@ -8,7 +8,7 @@ import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { listView } from "./list_view.js";
 import { clearHash, hashOf, parameter, select, selected } from "./navigation.js";
-import { loaded, panels } from "./on_demand.js";
+import { loaded, panels, privateForms } from "./on_demand.js";
 import { hasPush, subscribe } from "./push.js";
 import { isMeantAsAddress, isNetworkId } from "./sdk/index.js";
 import { ThreadView } from "./thread_view.js";
@@ -21,7 +21,9 @@ import { ThreadView } from "./thread_view.js";
 const TITLE = t`TimCluster chat`;
 
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
-function stateText(chat, { conversation: { account }, contact, members }) {
+function stateText(chat, { conversation, contact, members }) {
+  const { account } = conversation;
+  if (isPrivate(conversation)) return chat.private?.stateText(conversation) ?? "";
   if (account === undefined) return members === undefined ? "" : members === 1 ? t`1 member` : t`${members} members`;
   if (contact === "outgoing") return t`friend request sent`;
   if (contact === "incoming") return t`wants to be your friend`;
@@ -61,7 +63,8 @@ export function messengerView(chat, login, signal, network) {
   function navigate() {
     const [friend, key, room, link] = [parameter("add"), parameter("key"), parameter("join"), parameter("link")];
     const [conversation, mid] = [selected(), Number(parameter("mid")?.match(/^\d{1,15}$/)?.[0])];
-    const id = friend ?? room ?? link ?? conversation?.account ?? conversation?.room;
+    const secret = parameter("private");
+    const id = friend ?? room ?? link ?? secret ?? conversation?.account ?? conversation?.room;
     if (network && id && (isNetworkId(id) || isMeantAsAddress(id)) !== chat.isAddress) {
       draw();
       return void attempt(switchSession());
@@ -83,6 +86,7 @@ export function messengerView(chat, login, signal, network) {
     if (friend) withPanels(({ addFriend }) => addFriend(friend, key));
     if (room) withPanels(({ joinRoom }) => joinRoom(room));
     if (link) withPanels(({ joinByLink }) => joinByLink(link));
+    if (secret) attempt(privateForms().then(({ acceptPrivately }) => acceptPrivately(chat, secret)));
   }
 
   function closeRoom() {
@@ -112,8 +116,8 @@ export function messengerView(chat, login, signal, network) {
     if (open && summary && chat.synced) {
       const isRoom = summary.conversation.account === undefined;
       if (summary.invited || (isRoom && open.wasListed && !summary.key)) return closeRoom();
-      const isLocal = summary.contact === "self" || summary.conversation.account === SYSTEM;
-      if (open.wasListed === undefined && !summary.key && !isLocal) lookAmongHidden();
+      const canBeHidden = summary.contact !== "self" && !isLocal(summary.conversation.account);
+      if (open.wasListed === undefined && !summary.key && canBeHidden) lookAmongHidden();
       open.wasListed = Boolean(summary.key);
     }
     byId("messenger").dataset.pane = details?.isOpen ? "details" : open ? "conversation" : "list";
@@ -152,8 +156,16 @@ export function messengerView(chat, login, signal, network) {
         { label: t`Create a room`, run: () => parts.createRoom() },
         { label: t`Hidden chats`, run: () => attempt(parts.showHidden(chat)) },
         { label: t`Join a room`, run: () => parts.joinRoom() },
+        {
+          label: t`Invite a private contact`,
+          run: () => attempt(privateForms().then((all) => all.invitePrivately(chat))),
+        },
+        {
+          label: t`Accept a private invitation`,
+          run: () => attempt(privateForms().then((all) => all.acceptPrivately(chat))),
+        },
         { label: t`Live drawing`, run: () => attempt(drawLive()) },
-      ].slice(0, chat.isAddress ? 3 : 5),
+      ].slice(0, chat.isAddress ? 3 : undefined),
     ),
   );
   onClick("account", ({ showSettings }) => showSettings());
@@ -175,6 +187,7 @@ export function messengerView(chat, login, signal, network) {
   addEventListener("hashchange", navigate, { signal });
   addEventListener("beforeunload", (event) => chat.unsent.isSending && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
+  document.addEventListener("visibilitychange", () => document.hidden || chat.findPrivate(), { signal });
   signal.addEventListener("abort", () => {
     open?.view.close();
     details?.close();
@@ -192,9 +205,9 @@ function drawHeader(chat, summary, hasDetails) {
   setText(byId("peer-state"), stateText(chat, summary));
   const isVerified = chat.keys.identities.get(subject.id)?.trust === "verified";
   byId("lock-state").hidden = !chat.keys.isEncrypted(summary);
-  setText(byId("lock-text"), isVerified ? t`Verified` : t`Encrypted`);
+  setText(byId("lock-text"), isPrivate(summary.conversation) ? t`Private` : isVerified ? t`Verified` : t`Encrypted`);
   Object.assign(byId("show-details"), { hidden: subject.id === SYSTEM, ariaExpanded: String(hasDetails) });
-  byId("search").hidden = subject.id === SYSTEM;
+  byId("search").hidden = isLocal(subject.id);
   const [latest, ...others] = chat.thread(summary.conversation).pinned;
   byId("pins").hidden = !latest;
   setText(byId("pin-text"), latest ? excerpt(latest) : "");

@@ -2,7 +2,7 @@
 
 /** @import { Conversation } from "./sdk/index.js" */
 
-/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key"} name */
+/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
 /** @param {Conversation} conversation */
@@ -28,7 +28,7 @@ export function select(conversation, mid) {
 export const clearHash = () => history.replaceState(null, "", location.pathname + location.search);
 
 /**
- * @param {"add" | "join" | "link"} kind A friend request, a room's ID or the token of a room's link.
+ * @param {"add" | "join" | "link" | "private"} kind A friend request, a room's ID, the token of a room's link, or a private invitation.
  * @param {string} id
  * @param {string} [fingerprint] The inviting account's.
  */

@@ -10,3 +10,5 @@ export const loaded = (module) =>
 
 /** The messenger requests these in the background, so that they also work during an outage. */
 export const panels = () => loaded(import("./panels.js"));
+
+export const privateForms = () => loaded(import("./private_forms.js"));

@@ -1,6 +1,7 @@
 // Names, pictures and presence of accounts, and pictures of rooms.
 
 import { displayAddress, isNetworkId } from "./sdk/index.js";
+import { isLocal } from "./summaries.js";
 
 /** @import { Client } from "./sdk/index.js" */
 
@@ -41,7 +42,7 @@ class Cache {
 
   /** @param {string} id */
   get(id) {
-    if (id && !this.requested.has(id)) {
+    if (id && !isLocal(id) && !this.requested.has(id)) {
       this.requested.add(id);
       if (this.#wanted.push(id) === 1) queueMicrotask(() => this.#fetchWanted());
     }
@@ -78,6 +79,8 @@ export class People {
   status = "";
   /** The status texts of the friends that are online. @type {Map<string, string>} */
   online = new Map();
+  /** The names of private contacts. @type {Map<string, string>} */
+  contacts = new Map();
   /** The names that the user has chosen. They take precedence. @type {Map<string, string>} */
   #private = new Map();
   /** How many known accounts have each name. @type {Map<string, number>} */
@@ -121,6 +124,7 @@ export class People {
 
   /** Returns the name to show to this user. @param {string} account */
   name(account) {
+    if (isLocal(account)) return this.contacts.get(account) ?? "…";
     return this.#private.get(account) || this.publicName(account);
   }
 

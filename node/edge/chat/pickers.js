@@ -1,6 +1,6 @@
 // Dialogs that list messages or conversations: search results, pins, forwarding and hidden chats.
 
-import { SYSTEM } from "./summaries.js";
+import { isLocal } from "./summaries.js";
 import { confirmed, showSheet } from "./dialogs.js";
 import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, setText, toast } from "./dom.js";
 import { attempt, describe } from "./errors.js";
@@ -181,7 +181,7 @@ export function showForward(chat, from, mid) {
   }
   const targets = () =>
     chat.conversations.filter(({ conversation, contact = "friend", invited, closed, announcement, moderator }) => {
-      const isOpen = !invited && !closed && (moderator || !announcement) && conversation.account !== SYSTEM;
+      const isOpen = !invited && !closed && (moderator || !announcement) && !isLocal(conversation.account);
       return isOpen && ["friend", "self", "none"].includes(contact);
     });
   chooseConversation(chat, t`Forward to`, targets, (target) => attempt(forward(target)));

@@ -1,4 +1,4 @@
-// Keys of conversations, and list items that the server does not have.
+// Keys of conversations, and the accounts and list items that the server does not have.
 
 import { conversationId } from "./sdk/index.js";
 
@@ -6,6 +6,18 @@ import { conversationId } from "./sdk/index.js";
 
 /** Messages from administrators. No account ID contains `|`. */
 export const SYSTEM = "|system";
+
+/** Whether the server knows no such account: that of system messages, or a private contact. @param {string} [account] */
+export const isLocal = (account) => Boolean(account?.startsWith("|"));
+
+/** Returns the account that stands for a private contact on this page. @param {string} contact */
+export const privateAccount = (contact) => `|${contact}`;
+
+/** @param {Conversation} conversation */
+export const isPrivate = ({ account }) => isLocal(account) && account !== SYSTEM;
+
+/** The inverse of `privateAccount`. @param {Conversation} conversation */
+export const contactOf = ({ account = "" }) => account.slice(1);
 
 /** A private message to a room's member belongs to the direct conversation. @param {Conversation} conversation */
 export const keyOf = (conversation) =>

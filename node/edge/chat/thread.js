@@ -17,6 +17,7 @@
  * @property {Message["mentions"]} [mentions]
  * @property {boolean} [forwarded]
  * @property {boolean} [incomplete]
+ * @property {boolean} [queued] Whether a message to a private contact is saved, but not delivered yet.
  * @property {Attachment} [attachment]
  * @property {number} [editedAt]
  * @property {Protection["encrypted"]} [encrypted]
@@ -36,11 +37,11 @@ let nextKey = 0;
 /** @param {Omit<Item, "key" | "reactions">} fields @returns {Item} */
 const newItem = (fields) => ({ ...fields, key: String(nextKey++), reactions: new Map() });
 
-/** @param {Omit<Message, "conversation">} message */
+/** @param {Omit<Message, "conversation"> & Pick<Item, "queued">} message */
 function toItem(message) {
   const { mid, from, timestamp, text, replyTo, attachment, encrypted, unreadable } = message;
-  const { mentions, forwarded, incomplete } = message;
-  const content = { text, replyTo, attachment, encrypted, unreadable, mentions, forwarded, incomplete };
+  const { mentions, forwarded, incomplete, queued } = message;
+  const content = { text, replyTo, attachment, encrypted, unreadable, mentions, forwarded, incomplete, queued };
   return newItem({ mid, position: mid, state: "sent", from, timestamp, ...content });
 }
 
@@ -247,6 +248,11 @@ export class Thread {
     this.#change(mid, ({ reactions }) => {
       if (timestamp >= (reactions.get(account)?.timestamp ?? 0)) reactions.set(account, { text, timestamp });
     });
+  }
+
+  /** @param {number} mid @param {boolean} queued */
+  setQueued(mid, queued) {
+    this.#change(mid, (item) => Object.assign(item, { queued }));
   }
 
   /** @param {number} mid */

@@ -1,6 +1,6 @@
 // An open conversation: the scrolling messages, and below them the composer or the reason why there is none.
 
-import { SYSTEM } from "./summaries.js";
+import { isPrivate, SYSTEM } from "./summaries.js";
 import { composer } from "./composer.js";
 import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "./dom.js";
 import { attempt } from "./errors.js";
@@ -53,6 +53,7 @@ function restriction(chat, summary) {
     };
   }
   if (account === undefined) return undefined;
+  if (isPrivate(conversation)) return { text: chat.private ? (chat.private.restriction(conversation) ?? "") : "…" };
   if (identities.get(account)?.trust === "changed") {
     const review = {
       label: t`Review`,

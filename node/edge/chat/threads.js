@@ -1,6 +1,6 @@
 // The loaded threads, and the requests that fill them. No DOM.
 
-import { keyOf, SYSTEM } from "./summaries.js";
+import { isLocal, keyOf, SYSTEM } from "./summaries.js";
 import { Thread } from "./thread.js";
 
 /** @import { Chat } from "./chat.js" */
@@ -43,7 +43,8 @@ export class Threads {
   load(conversation, which) {
     const thread = this.get(conversation);
     /** @param {{before?: number, after?: number, limit?: number}} range */
-    const page = (range) => this.#chat.client.historyPage(conversation, { limit: PAGE_MESSAGES, ...range });
+    const page = async (range) =>
+      (await this.#chat.channel(conversation)).historyPage(conversation, { limit: PAGE_MESSAGES, ...range });
     const run = async () => {
       const { oldest: before, last: after, complete } = thread;
       if (conversation.account === SYSTEM) thread.complete = true;
@@ -64,7 +65,7 @@ export class Threads {
 
   /** Loads what is shown beside the messages. The conversation works without it. @param {Conversation} conversation */
   async loadExtras(conversation) {
-    if (conversation.account === SYSTEM) return;
+    if (isLocal(conversation.account)) return;
     this.loadPins(conversation);
     if (conversation.account !== undefined) return this.#chat.people.refresh(conversation.account);
     this.loadMembers(conversation);
@@ -99,13 +100,23 @@ export class Threads {
     if (thread.find(mid) || thread.quoted.has(mid)) return thread.lookUp(mid);
     thread.quoted.set(mid, null);
     // After a failure, the quote still leads to the message.
-    const request = this.#chat.client.fetchMessage(conversation, mid).catch(() => undefined);
+    const request = this.#chat
+      .channel(conversation)
+      .then((channel) => channel.fetchMessage(conversation, mid))
+      .catch(() => undefined);
     request.then((message) => {
       if (message) thread.quote([message]);
       else thread.quoted.set(mid, undefined);
       this.#chat.changed();
     });
     return null;
+  }
+
+  /** Removes a deleted contact's messages and draft, also from an open view. @param {Conversation} conversation */
+  erase(conversation) {
+    this.loaded(conversation)?.clear();
+    Object.assign(this.loaded(conversation) ?? {}, { items: [], draft: "", complete: true });
+    this.#chat.unsent.save();
   }
 
   /** Unloads a room's messages after this account has left it. @param {string} room */

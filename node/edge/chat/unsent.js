@@ -5,6 +5,7 @@ import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { newMessageId, TimError } from "./sdk/index.js";
 import { savedWork } from "./storage.js";
+import { isPrivate } from "./summaries.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Conversation } from "./sdk/index.js" */
@@ -53,7 +54,13 @@ export class Unsent {
       const unsent = items
         .filter(({ state, upload }) => (state === "sending" || state === "failed") && !upload)
         .slice(-SAVED_UNSENT_MAX)
-        .map(({ id, text, replyTo, mentions }) => ({ id, text, replyTo, mentions }));
+        // A private contact's messages are numbered anew after a reload.
+        .map(({ id, text, replyTo, mentions }) => ({
+          id,
+          text,
+          mentions,
+          ...(!isPrivate(conversation) && { replyTo }),
+        }));
       return draft || unsent.length > 0 ? { conversation, draft, unsent } : [];
     });
     const { status } = this.#chat.people;
@@ -109,7 +116,8 @@ export class Unsent {
     this.#chat.changed();
     try {
       if (upload) upload.attachment ??= await this.#upload(conversation, upload);
-      const echo = await this.#chat.client.send(conversation, { ...fields, attachment: upload?.attachment }, { id });
+      const channel = await this.#chat.channel(conversation);
+      const echo = await channel.send(conversation, { ...fields, attachment: upload?.attachment }, { id });
       thread.stored(item, echo);
       if (echo.excluded?.length)
         this.#chat.on.notice(t`Some members cannot read this message. The room's details show why.`);

@@ -462,4 +462,48 @@ export default {
   "This address has a typo. Copy it again from its owner.": "这个地址有输入错误。请向对方重新复制。",
   "This is not a complete address. It starts with timc1 and has 63 characters.":
     "地址不完整。地址以 timc1 开头，共 63 个字符。",
+  "This invitation is damaged or incomplete. Copy all of it again.": "邀请已损坏或不完整。请重新完整复制。",
+  "This invitation has expired. Ask for a new one.": "邀请已过期。请向对方索取新的邀请。",
+  "This invitation has already been used. Ask for a new one.": "邀请已被使用。请向对方索取新的邀请。",
+  "This invitation was withdrawn. Ask for a new one.": "邀请已被撤回。请向对方索取新的邀请。",
+  "This is your own invitation. Send it to your contact.": "这是你自己的邀请。请把它发给对方。",
+  "The server is unreachable, or does not offer private contacts. Try again later.":
+    "无法连接服务器，或该服务器不支持私密联系人。请稍后再试。",
+  "This contact’s server does not encrypt connections, so this page cannot use it.":
+    "对方的服务器不加密连接，本页面无法使用。",
+  "This message is too long. Split it.": "消息过长。请分开发送。",
+  "You have added too many private contacts today. Try again tomorrow.": "今天添加的私密联系人过多。请明天再试。",
+  "You can write once your invitation is accepted.": "对方接受邀请后即可发送消息。",
+  "Your invitation has expired. Create a new one.": "你的邀请已过期。请创建新的邀请。",
+  "This private contact has ended. Exchange a new invitation.": "此私密联系已结束。请重新交换邀请。",
+  "invitation not accepted yet": "邀请尚未被接受",
+  "invitation expired": "邀请已过期",
+  "no longer receives your messages": "已不再接收你的消息",
+  "waiting for their first response": "等待对方首次响应",
+  "waiting to send": "等待发送",
+  "Waiting to send": "等待发送",
+  "some earlier messages are missing here": "此设备缺少部分较早的消息",
+  "This private contact does not exist any more.": "此私密联系人已不存在。",
+  "Private contact": "私密联系人",
+  Private: "私密",
+  "Servers do not store who your private contacts are. They still see your connections, so this is not anonymity.":
+    "服务器不会存储你的私密联系人是谁，但仍能看到你的网络连接，因此这并不等于匿名。",
+  "Invite a private contact": "邀请私密联系人",
+  "Private invitation": "私密邀请",
+  "The invitation is copied.": "邀请已复制。",
+  "Copy as a link for users of this server": "复制为链接（供本服务器的用户使用）",
+  "Send this to one person over another channel. It works once, until {0}, and is not shown again.":
+    "请通过其他渠道发给一个人。邀请只能使用一次，有效期至 {0}，且不会再次显示。",
+  "Accept a private invitation": "接受私密邀请",
+  "This contact uses {0}. Your browser will connect to that server, which sees your IP address.":
+    "对方使用 {0}。你的浏览器将连接该服务器，它能看到你的 IP 地址。",
+  Connect: "连接",
+  "Says they are {0} at {1}": "自称是 {1} 上的 {0}",
+  Rename: "重命名",
+  "Withdraw the invitation": "撤回邀请",
+  "Withdraw the invitation for {0}?": "撤回给 {0} 的邀请？",
+  "Block {0}? This deletes the contact and your messages on all your devices, and cannot be undone.":
+    "屏蔽 {0}？这会在你的所有设备上删除该联系人和消息，且无法撤销。",
+  "Files cannot be sent to a private contact.": "无法向私密联系人发送文件。",
+  "Delete this message, and ask your contact’s devices to do the same?": "删除这条消息，并请求对方的设备也删除？",
 };

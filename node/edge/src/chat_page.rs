@@ -1,12 +1,13 @@
 //! The chat page on `/chat`: a client for the browser, of plain files that are part of the program.
 //!
-//! It speaks the JSON form of the protocol with this very port, or with another data centre after a failover; the policy sent along
-//! has browsers hold it to that. Names and messages of strangers are shown there, so text can never become markup:
-//! `require-trusted-types-for` has the browser refuse every attempt.
+//! It speaks the JSON form of the protocol with this very port, with another data centre after a failover, and with the mailboxes of
+//! private contacts; the policy sent along has browsers hold it to that. Names and messages of strangers are shown there, so text can
+//! never become markup: `require-trusted-types-for` has the browser refuse every attempt.
 
 use crate::edge::Edge;
 use axum::body::Bytes;
 use axum::extract::State;
+use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
@@ -130,6 +131,8 @@ const FILES: &[File] = files![
     "/chat/people.js" SCRIPT "people.js",
     "/chat/photos.js" SCRIPT "photos.js",
     "/chat/pickers.js" SCRIPT "pickers.js",
+    "/chat/private_chats.js" SCRIPT "private_chats.js",
+    "/chat/private_forms.js" SCRIPT "private_forms.js",
     "/chat/push.js" SCRIPT "push.js",
     "/chat/server.js" SCRIPT "server.js",
     "/chat/service_worker.js" SCRIPT "service_worker.js",
@@ -144,6 +147,7 @@ const FILES: &[File] = files![
     "/chat/typing.js" SCRIPT "typing.js",
     "/chat/unsent.js" SCRIPT "unsent.js",
     "/chat/zh.js" SCRIPT "zh.js",
+    "/chat/sdk/address.js" SCRIPT "sdk/address.js",
     "/chat/sdk/attachments.js" SCRIPT "sdk/attachments.js",
     "/chat/sdk/client.js" SCRIPT "sdk/client.js",
     "/chat/sdk/connection.js" SCRIPT "sdk/connection.js",
@@ -162,12 +166,16 @@ const FILES: &[File] = files![
     "/chat/sdk/http.js" SCRIPT "sdk/http.js",
     "/chat/sdk/inbox.js" SCRIPT "sdk/inbox.js",
     "/chat/sdk/index.js" SCRIPT "sdk/index.js",
+    "/chat/sdk/mailbox_connection.js" SCRIPT "sdk/mailbox_connection.js",
+    "/chat/sdk/mailbox_connections.js" SCRIPT "sdk/mailbox_connections.js",
     "/chat/sdk/management.js" SCRIPT "sdk/management.js",
     "/chat/sdk/message_writer.js" SCRIPT "sdk/message_writer.js",
     "/chat/sdk/messenger.js" SCRIPT "sdk/messenger.js",
     "/chat/sdk/model.js" SCRIPT "sdk/model.js",
     "/chat/sdk/network.js" SCRIPT "sdk/network.js",
     "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
+    "/chat/sdk/private_contacts.js" SCRIPT "sdk/private_contacts.js",
+    "/chat/sdk/private_model.js" SCRIPT "sdk/private_model.js",
     "/chat/sdk/search.js" SCRIPT "sdk/search.js",
     "/chat/sdk/session.js" SCRIPT "sdk/session.js",
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
@@ -241,13 +249,13 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
             get(
                 move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
                     let mut response = answer(file, content, &tag, &asked);
-                    if let Some(data_centers) = &edge.runtime.data_centers {
-                        let members = data_centers.peers().into_iter().chain([data_centers.own()]);
-                        let policy = policy_with(members.map(|member| member.client_url));
-                        response
-                            .headers_mut()
-                            .insert(header::CONTENT_SECURITY_POLICY, policy);
-                    }
+                    let data_centers = edge.runtime.data_centers.iter();
+                    let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
+                    let urls = members.map(|member| member.client_url);
+                    let policy = policy_with(urls, mailbox_sources(file, &asked));
+                    response
+                        .headers_mut()
+                        .insert(header::CONTENT_SECURITY_POLICY, policy);
                     response
                 },
             ),
@@ -255,8 +263,22 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
     })
 }
 
+/// Returns the sources that the document needs for private contacts, whose mailboxes can be on any cluster.
+///
+/// Only a page that was itself requested on loopback may connect there without TLS.
+fn mailbox_sources(file: &File, asked: &HeaderMap) -> &'static str {
+    let authority = asked
+        .get(header::HOST)
+        .and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    match (file.content_type, authority.as_ref().map(Authority::host)) {
+        (HTML, Some("127.0.0.1" | "localhost")) => " wss: ws://127.0.0.1:* ws://localhost:*",
+        (HTML, _) => " wss:",
+        _ => "",
+    }
+}
+
 /// Returns the policy for a page that may fail over to these WebSocket URLs. It uses their HTTP origins for attachments.
-fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
+fn policy_with(urls: impl Iterator<Item = String>, mailboxes: &str) -> HeaderValue {
     let origins = |url: String| {
         let url: Uri = url.parse().ok()?;
         let scheme = url.scheme_str().filter(|scheme| ["ws", "wss"].contains(scheme))?;
@@ -274,7 +296,7 @@ fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
     let policy = POLICY
         .replace(
             "connect-src 'self'",
-            &format!("connect-src 'self'{sockets}{http}"),
+            &format!("connect-src 'self'{sockets}{http}{mailboxes}"),
         )
         .replace("img-src 'self'", &format!("img-src 'self'{http}"))
         .replace("media-src 'self'", &format!("media-src 'self'{http}"));
@@ -318,7 +340,7 @@ mod tests {
             "wss://a;script-src/",
             "https://b/",
         ];
-        let policy = policy_with(urls.into_iter().map(str::to_owned));
+        let policy = policy_with(urls.into_iter().map(str::to_owned), "");
         let (socket, http) = ("wss://west.example:8443", "https://west.example:8443");
         let expected = POLICY
             .replace(
@@ -328,6 +350,21 @@ mod tests {
             .replace("img-src 'self'", &format!("img-src 'self' {http}"))
             .replace("media-src 'self'", &format!("media-src 'self' {http}"));
         assert_eq!(policy, expected);
+    }
+
+    #[test]
+    fn only_a_page_on_loopback_may_reach_mailboxes_without_tls() {
+        let sources = |host| {
+            let asked = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
+            mailbox_sources(&FILES[0], &asked)
+        };
+        assert_eq!(
+            sources("localhost:5080"),
+            " wss: ws://127.0.0.1:* ws://localhost:*"
+        );
+        for host in ["chat.example", "localhost.example:5080", ""] {
+            assert_eq!(sources(host), " wss:", "{host}");
+        }
     }
 
     #[test]

@@ -23,6 +23,7 @@ import {
 } from "./model.ts";
 import { isNetworkId } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
+import type { PrivateContacts } from "./private_contacts.ts";
 import {
   checkSearch,
   type SearchCursor,
@@ -64,9 +65,12 @@ const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5,
 /** A session of one account. Add handlers with `on`, then call `connect`. Calls fail with a `TimError`. */
 export class Client extends Management {
   #subscriptions = new Set<string>();
+  #WebSocket: ClientOptions["WebSocket"];
+  #privateContacts?: Promise<PrivateContacts>;
 
   constructor(options: ClientOptions) {
     super(options);
+    this.#WebSocket = options.WebSocket;
     this.on("state", ({ state }) => state === "online" && this.#resubscribe());
   }
 
@@ -179,6 +183,29 @@ export class Client extends Management {
       before = Math.min(...older.map(({ mid }) => mid));
       yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
     }
+  }
+
+  /** Loads the code of private contacts, and receives their messages from then on. Call it after `connect`. */
+  async privateContacts(): Promise<PrivateContacts> {
+    const keys = this.e2ee?.keys;
+    if (!keys) throw new TimError("unsupported", "private contacts need the option encryption");
+    if (!this.account) throw new TimError("disconnected", "private contacts need a login; await connect() first");
+    this.#privateContacts ??= import("./private_contacts.ts").then(
+      ({ PrivateContacts }) =>
+        new PrivateContacts(this, keys, this.#WebSocket ?? WebSocket, (event) => this.notify(event)).start(),
+      (cause) => {
+        this.#privateContacts = undefined;
+        throw new TimError("disconnected", `cannot load the code of private contacts: ${cause}`, { cause });
+      },
+    );
+    return this.#privateContacts;
+  }
+
+  /** Whether this device has keys and the account has private contacts. It does not load their code. */
+  async hasPrivateContacts(): Promise<boolean> {
+    const keys = this.e2ee?.keys;
+    if (!keys || !(await keys.exist()) || (await keys.run<string>("sync")) !== "ready") return false;
+    return (await keys.run<unknown[]>("privateContacts")).length > 0;
   }
 
   /** Yields the lines of an export: the profile, contacts, rooms and all messages, decrypted. `name` is the login name. */

@@ -14,9 +14,20 @@ export interface Host {
   request(op: string, fields?: object): Promise<Response>;
 }
 
+/** What private contacts add to the module's host. */
+export interface PrivateHost {
+  url(): string;
+  nonce(url: string): Promise<string>;
+  callMailbox(url: string, request: string): Promise<string>;
+  /** Called after the account's identity, its devices or this device's keys have changed. */
+  keysChanged(): void;
+}
+
 class Conflict extends Error {}
 
 export class DeviceKeys {
+  /** Set once the code of private contacts is loaded. */
+  privateHost?: PrivateHost;
   #host: Host;
   #store: DeviceStore;
   #deviceId: string;
@@ -107,6 +118,9 @@ export class DeviceKeys {
     const host = {
       call: (request: string) => this.#call(request).catch(fail),
       save: (next: Uint8Array) => this.#save(next).catch(fail),
+      url: () => this.privateHost?.url() ?? "",
+      nonce: (url: string) => this.privateHost?.nonce(url).catch(fail),
+      callMailbox: (url: string, request: string) => this.privateHost?.callMailbox(url, request).catch(fail),
     };
     try {
       return new Device(host, this.#host.account(), this.#deviceId, state);

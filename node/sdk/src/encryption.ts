@@ -48,22 +48,22 @@ export class Encryption {
 
   /** Creates the account's identity, with this device as its first. */
   create(recoveryKey: string, deviceName: string): Promise<void> {
-    return this.#keys.run("create", { recoveryKey, name: deviceName });
+    return this.#change(this.#keys.run("create", { recoveryKey, name: deviceName }));
   }
 
   /** Replaces the identity, for a lost recovery key. Contacts must accept it, and new devices cannot read history. */
   reset(recoveryKey: string, deviceName: string): Promise<void> {
-    return this.#keys.run("reset", { recoveryKey, name: deviceName });
+    return this.#change(this.#keys.run("reset", { recoveryKey, name: deviceName }));
   }
 
   /** Adds this device to the account's identity. A ninth device replaces the oldest. */
   addDevice(recoveryKey: string, deviceName: string): Promise<void> {
-    return this.#keys.run("addDevice", { recoveryKey, name: deviceName });
+    return this.#change(this.#keys.run("addDevice", { recoveryKey, name: deviceName }));
   }
 
   /** For a client that is logged in as an address: creates its keys, or adds this device to them. */
   setUpAddress(recoveryKey: string, deviceName: string): Promise<void> {
-    return this.#keys.run("setUpAddress", { recoveryKey, name: deviceName });
+    return this.#change(this.#keys.run("setUpAddress", { recoveryKey, name: deviceName }));
   }
 
   devices(): Promise<KeyDevice[]> {
@@ -72,12 +72,12 @@ export class Encryption {
 
   /** Logs another device out and replaces the keys that it holds. Change the password too if the device was lost. */
   removeDevice(recoveryKey: string, id: string): Promise<void> {
-    return this.#keys.run("removeDevice", { recoveryKey, id });
+    return this.#change(this.#keys.run("removeDevice", { recoveryKey, id }));
   }
 
   /** Deletes this device's keys from the store. It then needs the recovery key again. */
   deleteLocalKeys(): Promise<void> {
-    return this.#keys.delete();
+    return this.#change(this.#keys.delete());
   }
 
   /** Returns this account's fingerprint, if this device has its keys. */
@@ -124,5 +124,10 @@ export class Encryption {
   /** Founder only: admits members again after their identity has changed. `addMember` admits new ones. */
   admit(room: string, accounts: string[]): Promise<void> {
     return this.#keys.run("admit", { room, accounts: accounts.map(toAccount) });
+  }
+
+  async #change(change: Promise<void>): Promise<void> {
+    await change;
+    this.#keys.privateHost?.keysChanged();
   }
 }

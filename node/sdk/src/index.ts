@@ -47,4 +47,6 @@ export {
   type NetworkCluster,
   type NetworkStatus,
 } from "./network.ts";
+export type { PrivateContacts } from "./private_contacts.ts";
+export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
 export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";

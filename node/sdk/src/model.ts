@@ -3,6 +3,7 @@
 import { toAccount } from "./address.ts";
 import type { TimError } from "./errors.ts";
 import type { ConversationSummary } from "./extension.ts";
+import type { PrivateContact, PrivateMessage } from "./private_model.ts";
 import { fromBase64, type Int64, type Payload, toBase64, toMillis } from "./wire.ts";
 
 /** A direct chat or a room. With both IDs, a private message to one member of a room. */
@@ -192,6 +193,10 @@ export interface Events {
   profile: { account: string };
   /** The new value of `client.conversations`. */
   conversations: readonly ConversationSummary[];
+  /** The new value of the private contacts' `list`. */
+  privateContacts: readonly PrivateContact[];
+  /** A private contact's message is new or has changed. This client's own are included. */
+  privateMessage: { contact: string; message: PrivateMessage };
   /** A frame of a subscribed virtual room. `from` is the room's owner. */
   stream: { room: string; from: string; dtype: number; data: Uint8Array };
   notice: Notice;

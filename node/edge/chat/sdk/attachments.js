@@ -1,30 +1,69 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
 const NAME_BYTES_MAX = 255;
+const ATTEMPTS_MAX = 10;
+const BACKOFF_MAX_MS = 16_000;
+const TUS = { "Tus-Resumable": "1.0.0" };
 export function shortenName(name) {
 const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
 const [stem, encoder] = [name.slice(0, name.length - extension.length), new TextEncoder()];
 const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
 return stem.slice(0, read) + extension;
 }
-export async function put(url, blob, options, stallMs) {
-try {
-await transfer(options.signal, stallMs, async (signal, progressed) => {
+export async function put(url, blob, options, stallMs, currentUrl) {
+let [target, offset, failures, isRetry] = [url, 0, 0, false];
+const attempt = async (signal, progressed) => {
+if (isRetry) {
+const found = await queryOffset(target, signal);
+if (found > offset)
+failures = 0;
+offset = found;
+}
 const onSent = (sent) => {
 progressed();
-options.onProgress?.(sent, blob.size);
+options.onProgress?.(offset + sent, blob.size);
 };
-const send = typeof XMLHttpRequest === "undefined" ? putWithFetch : putWithXhr;
-const { status, text } = await send(url, blob, signal, onSent);
+const headers = { ...TUS, "Upload-Offset": `${offset}`, "Content-Type": "application/offset+octet-stream" };
+const head = currentUrl ? { method: "PATCH", headers } : { method: "PUT", headers: {} };
+const send = typeof XMLHttpRequest === "undefined" ? sendWithFetch : sendWithXhr;
+const { status, text } = await send(target, head, blob.slice(offset), signal, onSent);
 if (status < 200 || status > 299)
 throw httpError(status, text);
-});
+};
+for (;; isRetry = true) {
+try {
+return await transfer(options.signal, stallMs, attempt);
 }
 catch (error) {
+const status = error?.status ?? 500;
+const isFinal = target === url && status < 500 && ![408, 409, 429].includes(status);
+if (!currentUrl || options.signal?.aborted || isFinal || ++failures === ATTEMPTS_MAX) {
 fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => { });
 throw error;
 }
+await pause(Math.min(125 << failures, BACKOFF_MAX_MS), options.signal);
+target = target === url ? currentUrl() : url;
 }
+}
+}
+async function queryOffset(url, signal) {
+const response = await fetch(url, { method: "HEAD", headers: TUS, signal, redirect: "error" });
+if (!response.ok)
+throw httpError(response.status, "");
+const offset = response.headers.get("Upload-Offset") ?? "";
+if (!/^\d+$/.test(offset))
+throw new Error("the response has no Upload-Offset");
+return Number(offset);
+}
+const pause = (ms, signal) => new Promise((resolve) => {
+const end = () => {
+clearTimeout(timer);
+signal?.removeEventListener("abort", end);
+resolve();
+};
+const timer = setTimeout(end, ms);
+signal?.addEventListener("abort", end);
+});
 export function rangeOf({ start = 0, end }, size) {
 end ??= size;
 if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
@@ -79,16 +118,18 @@ timer = undefined;
 outer?.removeEventListener("abort", abort);
 }
 }
-const putWithXhr = (url, blob, signal, onSent) => new Promise((resolve, reject) => {
+const sendWithXhr = (url, { method, headers }, blob, signal, onSent) => new Promise((resolve, reject) => {
 const request = new XMLHttpRequest();
 request.upload.onprogress = ({ loaded }) => onSent(loaded);
 request.onload = () => resolve({ status: request.status, text: request.responseText });
 request.onerror = request.onabort = () => reject(new Error("network error"));
 signal.addEventListener("abort", () => request.abort());
-request.open("PUT", url);
+request.open(method, url);
+for (const [name, value] of Object.entries(headers))
+request.setRequestHeader(name, value);
 request.send(blob);
 });
-const putWithFetch = async (url, blob, signal, onSent) => {
+const sendWithFetch = async (url, head, blob, signal, onSent) => {
 let sent = 0;
 const counter = new TransformStream({
 transform(chunk, output) {
@@ -97,7 +138,7 @@ sent += chunk.length;
 onSent(sent);
 },
 });
-const init = { method: "PUT", body: blob.stream().pipeThrough(counter), duplex: "half", signal };
+const init = { ...head, body: blob.stream().pipeThrough(counter), duplex: "half", signal };
 const response = await fetch(url, { ...init, redirect: "error" });
 return { status: response.status, text: await response.text() };
 };

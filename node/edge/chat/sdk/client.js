@@ -35,8 +35,11 @@ const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 };
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 };
 export class Client extends Management {
 #subscriptions = new Set();
+#WebSocket;
+#privateContacts;
 constructor(options) {
 super(options);
+this.#WebSocket = options.WebSocket;
 this.on("state", ({ state }) => state === "online" && this.#resubscribe());
 }
 async send(to, content, { id } = {}) {
@@ -117,6 +120,24 @@ return;
 before = Math.min(...older.map(({ mid }) => mid));
 yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
 }
+}
+async privateContacts() {
+const keys = this.e2ee?.keys;
+if (!keys)
+throw new TimError("unsupported", "private contacts need the option encryption");
+if (!this.account)
+throw new TimError("disconnected", "private contacts need a login; await connect() first");
+this.#privateContacts ??= import("./private_contacts.js").then(({ PrivateContacts }) => new PrivateContacts(this, keys, this.#WebSocket ?? WebSocket, (event) => this.notify(event)).start(), (cause) => {
+this.#privateContacts = undefined;
+throw new TimError("disconnected", `cannot load the code of private contacts: ${cause}`, { cause });
+});
+return this.#privateContacts;
+}
+async hasPrivateContacts() {
+const keys = this.e2ee?.keys;
+if (!keys || !(await keys.exist()) || (await keys.run("sync")) !== "ready")
+return false;
+return (await keys.run("privateContacts")).length > 0;
 }
 exportAccount(name) {
 return exportLines(this, name, this.e2ee?.keys);

@@ -6,6 +6,7 @@ const CONFLICTS_MAX = 3;
 class Conflict extends Error {
 }
 export class DeviceKeys {
+privateHost;
 #host;
 #store;
 #deviceId;
@@ -88,6 +89,9 @@ throw error;
 const host = {
 call: (request) => this.#call(request).catch(fail),
 save: (next) => this.#save(next).catch(fail),
+url: () => this.privateHost?.url() ?? "",
+nonce: (url) => this.privateHost?.nonce(url).catch(fail),
+callMailbox: (url, request) => this.privateHost?.callMailbox(url, request).catch(fail),
 };
 try {
 return new Device(host, this.#host.account(), this.#deviceId, state);

@@ -21,25 +21,25 @@ async generateRecoveryKey() {
 return (await loadModule()).generateRecoveryKey();
 }
 create(recoveryKey, deviceName) {
-return this.#keys.run("create", { recoveryKey, name: deviceName });
+return this.#change(this.#keys.run("create", { recoveryKey, name: deviceName }));
 }
 reset(recoveryKey, deviceName) {
-return this.#keys.run("reset", { recoveryKey, name: deviceName });
+return this.#change(this.#keys.run("reset", { recoveryKey, name: deviceName }));
 }
 addDevice(recoveryKey, deviceName) {
-return this.#keys.run("addDevice", { recoveryKey, name: deviceName });
+return this.#change(this.#keys.run("addDevice", { recoveryKey, name: deviceName }));
 }
 setUpAddress(recoveryKey, deviceName) {
-return this.#keys.run("setUpAddress", { recoveryKey, name: deviceName });
+return this.#change(this.#keys.run("setUpAddress", { recoveryKey, name: deviceName }));
 }
 devices() {
 return this.#keys.run("devices");
 }
 removeDevice(recoveryKey, id) {
-return this.#keys.run("removeDevice", { recoveryKey, id });
+return this.#change(this.#keys.run("removeDevice", { recoveryKey, id }));
 }
 deleteLocalKeys() {
-return this.#keys.delete();
+return this.#change(this.#keys.delete());
 }
 async fingerprint() {
 return (await this.#keys.exist()) ? ((await this.#keys.run("fingerprint")) ?? undefined) : undefined;
@@ -68,5 +68,9 @@ return this.#keys.run("members", { room });
 }
 admit(room, accounts) {
 return this.#keys.run("admit", { room, accounts: accounts.map(toAccount) });
+}
+async #change(change) {
+await change;
+this.#keys.privateHost?.keysChanged();
 }
 }

@@ -70,7 +70,11 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
         assert_eq!(answer.headers["x-content-type-options"], "nosniff");
         assert_eq!(answer.headers["cache-control"], "no-cache");
         assert!(policy(&answer.headers).contains(&"default-src 'self'"));
-        assert!(policy(&answer.headers).contains(&"connect-src 'self'"));
+        let connections = match path.as_str() {
+            "/chat" => "connect-src 'self' wss: ws://127.0.0.1:* ws://localhost:*",
+            _ => "connect-src 'self'",
+        };
+        assert!(policy(&answer.headers).contains(&connections), "{path}");
         let mut sources = policy(&answer.headers);
         sources.retain(|directive| directive.contains("unsafe"));
         assert_eq!(sources, ["script-src 'self' 'wasm-unsafe-eval'"]);
