@@ -151,7 +151,11 @@ test("full_ invitations, search and forwarding with encrypted rooms", async ({ l
   await alice.configureRoom(plain.room, { announcement: true });
   await expect.poll(summary(bob, plain)).toMatchObject({ announcement: true });
   await bob.hide(plain);
-  expect(await exported(bob)).toContain("first needle");
+  await bob.hide(secret);
+  const lines = await exported(bob);
+  expect(lines).toContain("first needle");
+  expect(lines).toMatch(/"type":"room".*"encrypted":true/);
+  expect(await search(bob, "marker")).toEqual(["marker Needle"]);
 });
 
 test("full_ a device credential logs in and reconnects until its device is removed", async ({ logIn }) => {

@@ -368,8 +368,8 @@ export class Client extends Management {
   async #startSearch(conversation?: Conversation): Promise<SearchCursor> {
     if (conversation) return startSearch([(await this.isEncrypted(conversation)) ? { conversation } : {}]);
     if (!this.e2ee) return startSearch([{}]);
-    await this.syncConversations();
-    return startSearch([{}, ...this.conversations.filter(({ encrypted, invited }) => encrypted && !invited)]);
+    const all = await this.allConversations();
+    return startSearch([{}, ...all.filter(({ encrypted, invited }) => encrypted && !invited)]);
   }
 
   async #searchServer(fields: object): Promise<HistoryPage & { token?: string }> {

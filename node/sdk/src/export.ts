@@ -26,8 +26,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
   const profile = (await client.profiles([client.account])).get(client.account);
   if (profile) yield { type: "profile", profile: toBean(profile) };
 
-  await client.syncConversations();
-  const summaries = client.conversations.filter(({ invited }) => !invited);
+  const summaries = (await client.allConversations()).filter(({ invited }) => !invited);
   for (const { conversation, contact = "none", encrypted, pinned, muted } of summaries) {
     const { account, room = "" } = conversation;
     const record = await (account ? contactRecord(client, account, contact, hasKeys) : roomRecord(client, room));
@@ -35,7 +34,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
     yield* messageRecords(client, conversation);
   }
   const listed = new Set(summaries.map(({ conversation }) => conversationId(conversation)));
-  // The list lacks hidden conversations.
+  // An older server's list lacks hidden conversations.
   for (const [relation, accounts] of [
     ["blocked", await client.blocked()],
     ["friend", await client.friends()],

@@ -119,6 +119,18 @@ export class Messenger extends Session {
     return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
   }
 
+  /** Fetches all conversations, including hidden ones if the server can list them. */
+  async allConversations(): Promise<ConversationSummary[]> {
+    const all = new Map<string, ConversationSummary>();
+    let page: Response = {};
+    do {
+      page = await this.request("conversations", { token: page.token, limit: PAGE_SIZE, includeHidden: true });
+      for (const key of page.removed ?? []) all.delete(key);
+      for (const wire of page.conversations ?? []) all.set(wire.key, toSummary(wire, this.account));
+    } while (page.more);
+    return [...all.values()];
+  }
+
   /** Returns messages with their edits and reactions. Pass at most one of `before` and `after`, an exclusive `mid`. */
   async historyPage(
     conversation: Conversation,

@@ -256,8 +256,8 @@ if (conversation)
 return startSearch([(await this.isEncrypted(conversation)) ? { conversation } : {}]);
 if (!this.e2ee)
 return startSearch([{}]);
-await this.syncConversations();
-return startSearch([{}, ...this.conversations.filter(({ encrypted, invited }) => encrypted && !invited)]);
+const all = await this.allConversations();
+return startSearch([{}, ...all.filter(({ encrypted, invited }) => encrypted && !invited)]);
 }
 async #searchServer(fields) {
 const { messages: items = [], more = false, token } = await this.request("search", fields);

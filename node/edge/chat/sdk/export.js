@@ -19,8 +19,7 @@ yield { type: "header", format: "tim-export", version: 1, account: client.accoun
 const profile = (await client.profiles([client.account])).get(client.account);
 if (profile)
 yield { type: "profile", profile: toBean(profile) };
-await client.syncConversations();
-const summaries = client.conversations.filter(({ invited }) => !invited);
+const summaries = (await client.allConversations()).filter(({ invited }) => !invited);
 for (const { conversation, contact = "none", encrypted, pinned, muted } of summaries) {
 const { account, room = "" } = conversation;
 const record = await (account ? contactRecord(client, account, contact, hasKeys) : roomRecord(client, room));

@@ -64,6 +64,18 @@ const page = await this.request("conversations", { token, limit });
 const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
 return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
 }
+async allConversations() {
+const all = new Map();
+let page = {};
+do {
+page = await this.request("conversations", { token: page.token, limit: PAGE_SIZE, includeHidden: true });
+for (const key of page.removed ?? [])
+all.delete(key);
+for (const wire of page.conversations ?? [])
+all.set(wire.key, toSummary(wire, this.account));
+} while (page.more);
+return [...all.values()];
+}
 async historyPage(conversation, { before, after, limit } = {}) {
 return this.#page("history", conversation, { mid: before, after, limit });
 }
