@@ -125,7 +125,7 @@ export interface Response {
   removed?: string[];
   messages?: WireHistoryItem[];
   receipts?: { account: string; mid: number }[];
-  attachment?: Attachment & { path: string; expiresAt: Int64 };
+  attachment?: Attachment & { path: string; expiresAt: Int64; resumable?: boolean };
   devices?: (Omit<Device, "lastLogin"> & { lastLogin: Int64 })[];
   limits?: Limits;
   push?: PushInfo;

@@ -309,8 +309,10 @@ export class Messenger extends Session {
 
   async #put(conversation: Conversation, blob: Blob, options: UploadOptions): Promise<Attachment> {
     const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
-    const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
-    await put(url, blob, options, this.timeoutMs);
+    const granted = required((await this.request("upload", fields)).attachment, "attachment");
+    const { path, resumable, expiresAt: _, ...attachment } = granted;
+    const url = () => this.#urlOf(path);
+    await put(url(), blob, options, this.timeoutMs, resumable ? url : undefined);
     return attachment;
   }
 
@@ -353,7 +355,11 @@ export class Messenger extends Session {
 
   async #access(op: string, fields: object): Promise<Attachment & { url: string; expiresAt: number }> {
     const { path, expiresAt, ...attachment } = required((await this.request(op, fields)).attachment, "attachment");
-    return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
+    return { ...attachment, url: this.#urlOf(path), expiresAt: toMillis(expiresAt) };
+  }
+
+  #urlOf(path: string): string {
+    return httpUrl(this.url, `./${path.replace(/^\//, "")}`);
   }
 
   /** These handlers run before the application's, which therefore see the updated list. */

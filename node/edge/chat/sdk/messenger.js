@@ -212,8 +212,10 @@ return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?
 }
 async #put(conversation, blob, options) {
 const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
-const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
-await put(url, blob, options, this.timeoutMs);
+const granted = required((await this.request("upload", fields)).attachment, "attachment");
+const { path, resumable, expiresAt: _, ...attachment } = granted;
+const url = () => this.#urlOf(path);
+await put(url(), blob, options, this.timeoutMs, resumable ? url : undefined);
 return attachment;
 }
 #setUpEncryption(store, deviceId, isSyncing) {
@@ -255,7 +257,10 @@ return response;
 }
 async #access(op, fields) {
 const { path, expiresAt, ...attachment } = required((await this.request(op, fields)).attachment, "attachment");
-return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
+return { ...attachment, url: this.#urlOf(path), expiresAt: toMillis(expiresAt) };
+}
+#urlOf(path) {
+return httpUrl(this.url, `./${path.replace(/^\//, "")}`);
 }
 #syncOnEvents(synchronizer) {
 this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
