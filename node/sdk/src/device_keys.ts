@@ -17,7 +17,7 @@ export interface Host {
 /** What private contacts add to the module's host. */
 export interface PrivateHost {
   url(): string;
-  nonce(url: string): Promise<string>;
+  mailboxInfo(url: string): Promise<string>;
   callMailbox(url: string, request: string): Promise<string>;
   /** Called after the account's identity, its devices or this device's keys have changed. */
   keysChanged(): void;
@@ -119,7 +119,7 @@ export class DeviceKeys {
       call: (request: string) => this.#call(request).catch(fail),
       save: (next: Uint8Array) => this.#save(next).catch(fail),
       url: () => this.privateHost?.url() ?? "",
-      nonce: (url: string) => this.privateHost?.nonce(url).catch(fail),
+      mailboxInfo: (url: string) => this.privateHost?.mailboxInfo(url).catch(fail),
       callMailbox: (url: string, request: string) => this.privateHost?.callMailbox(url, request).catch(fail),
     };
     try {

@@ -40,8 +40,8 @@ export class MailboxConnection {
   #WebSocket: SocketClass;
   #listener: MailboxListener;
   #socket?: Socket;
-  /** The current attempt's nonce. It stays rejected during the backoff. */
-  #nonce: Promise<string>;
+  /** The current attempt's response to `mailboxInfo`, as JSON. It stays rejected during the backoff. */
+  #info: Promise<string>;
   #isUp = false;
   #isClosed = false;
   #failures = 0;
@@ -55,21 +55,21 @@ export class MailboxConnection {
     this.#url = url;
     this.#WebSocket = WebSocket;
     this.#listener = listener;
-    this.#nonce = this.#open();
+    this.#info = this.#open();
   }
 
   /** Waits only for the first attempt. After a failure, it fails at once until the connection is up again. */
-  async nonce(): Promise<string> {
+  async info(): Promise<string> {
     this.usedAt = performance.now();
     if (!this.#isUp && this.#failures > 0) throw this.#unreachable("it is reconnecting");
-    return this.#nonce;
+    return this.#info;
   }
 
   /** Skips the backoff, and waits for that attempt. */
   connect(): Promise<string> {
     this.usedAt = performance.now();
-    if (!this.#socket && !this.#isClosed) this.#nonce = this.#open();
-    return this.#nonce;
+    if (!this.#socket && !this.#isClosed) this.#info = this.#open();
+    return this.#info;
   }
 
   /** A refusal is a response. */
@@ -89,9 +89,9 @@ export class MailboxConnection {
   #open(): Promise<string> {
     clearTimeout(this.#timer);
     const [id, response] = this.#expect(CONNECT_TIMEOUT_MS);
-    const nonce = response.then(({ mailboxInfo }) => mailboxInfo?.nonce ?? "");
+    const info = response.then((fields) => JSON.stringify(fields));
     // A reconnect has no caller.
-    nonce.catch(() => {});
+    info.catch(() => {});
     try {
       const socket = new this.#WebSocket(this.#url);
       const isCurrent = () => this.#socket === socket;
@@ -104,7 +104,7 @@ export class MailboxConnection {
     } catch (cause) {
       this.#fail(String(cause));
     }
-    return nonce;
+    return info;
   }
 
   #expect(timeoutMs: number): [id: number, response: Promise<Response>] {
@@ -162,7 +162,7 @@ export class MailboxConnection {
     this.#abandon(this.#unreachable(cause));
     const backoffMs = Math.min(BACKOFF_MS_MAX, 100 * 2 ** this.#failures++) * (1 - Math.random() / 2);
     this.#timer = setTimeout(() => {
-      if (!this.#closeIfIdle()) this.#nonce = this.#open();
+      if (!this.#closeIfIdle()) this.#info = this.#open();
     }, backoffMs);
     if (!hasSubscriptions) return;
     this.usedAt = performance.now();

@@ -49,7 +49,7 @@ export class PrivateContacts {
     this.#connections = connections;
     keys.privateHost = {
       url,
-      nonce: async (at) => connections.to(at).nonce(),
+      mailboxInfo: async (at) => connections.to(at).info(),
       callMailbox: async (at, request) => JSON.stringify(await connections.to(at).call(JSON.parse(request))),
       keysChanged: () => this.#syncInBackground(),
     };

@@ -56,18 +56,19 @@ function setUp(context) {
 test("a lost connection fails fast, backs off up to 30 s, and has its mailboxes fetched again", async (context) => {
   const { connections, sockets, interrupted, nextTimer } = setUp(context);
   const connection = connections.to(PEER);
+  const nonce = async () => JSON.parse(await connection.info()).mailboxInfo.nonce;
   sockets[0].greet("first");
-  assert.equal(await connection.nonce(), "first");
+  assert.equal(await nonce(), "first");
   const fetch = connection.call({ op: "fetch" });
   const delays = [];
   for (let attempt = 0; attempt < 12; attempt++) {
     sockets.at(-1).emit("close", { code: 1006 });
     delays.push(nextTimer());
-    await assert.rejects(attempt === 0 ? fetch : connection.nonce(), UNREACHABLE);
+    await assert.rejects(attempt === 0 ? fetch : nonce(), UNREACHABLE);
   }
   assert.ok(delays[0] <= 100 && delays.at(-1) >= 15_000 && Math.max(...delays) <= 30_001, `${delays}`);
   sockets.at(-1).greet("second");
-  assert.deepEqual([await connection.nonce(), sockets.length, interrupted], ["second", 13, [PEER, PEER]]);
+  assert.deepEqual([await nonce(), sockets.length, interrupted], ["second", 13, [PEER, PEER]]);
 });
 
 test("silence, a malformed frame or an oversized one ends the connection", async (context) => {

@@ -90,7 +90,7 @@ const host = {
 call: (request) => this.#call(request).catch(fail),
 save: (next) => this.#save(next).catch(fail),
 url: () => this.privateHost?.url() ?? "",
-nonce: (url) => this.privateHost?.nonce(url).catch(fail),
+mailboxInfo: (url) => this.privateHost?.mailboxInfo(url).catch(fail),
 callMailbox: (url, request) => this.privateHost?.callMailbox(url, request).catch(fail),
 };
 try {

@@ -16,7 +16,7 @@ hasSubscriptions = false;
 #WebSocket;
 #listener;
 #socket;
-#nonce;
+#info;
 #isUp = false;
 #isClosed = false;
 #failures = 0;
@@ -28,19 +28,19 @@ constructor(url, WebSocket, listener) {
 this.#url = url;
 this.#WebSocket = WebSocket;
 this.#listener = listener;
-this.#nonce = this.#open();
+this.#info = this.#open();
 }
-async nonce() {
+async info() {
 this.usedAt = performance.now();
 if (!this.#isUp && this.#failures > 0)
 throw this.#unreachable("it is reconnecting");
-return this.#nonce;
+return this.#info;
 }
 connect() {
 this.usedAt = performance.now();
 if (!this.#socket && !this.#isClosed)
-this.#nonce = this.#open();
-return this.#nonce;
+this.#info = this.#open();
+return this.#info;
 }
 async call(request) {
 if (!this.#isUp)
@@ -57,8 +57,8 @@ this.#abandon(new TimError("closed", "the connection is closed"));
 #open() {
 clearTimeout(this.#timer);
 const [id, response] = this.#expect(CONNECT_TIMEOUT_MS);
-const nonce = response.then(({ mailboxInfo }) => mailboxInfo?.nonce ?? "");
-nonce.catch(() => { });
+const info = response.then((fields) => JSON.stringify(fields));
+info.catch(() => { });
 try {
 const socket = new this.#WebSocket(this.#url);
 const isCurrent = () => this.#socket === socket;
@@ -72,7 +72,7 @@ socket.addEventListener("error", () => isCurrent() && this.#fail("the connection
 catch (cause) {
 this.#fail(String(cause));
 }
-return nonce;
+return info;
 }
 #expect(timeoutMs) {
 const id = ++this.#lastId;
@@ -134,7 +134,7 @@ this.#abandon(this.#unreachable(cause));
 const backoffMs = Math.min(BACKOFF_MS_MAX, 100 * 2 ** this.#failures++) * (1 - Math.random() / 2);
 this.#timer = setTimeout(() => {
 if (!this.#closeIfIdle())
-this.#nonce = this.#open();
+this.#info = this.#open();
 }, backoffMs);
 if (!hasSubscriptions)
 return;
