@@ -1,7 +1,7 @@
 // The second session of a login: the user's address, which talks to users of other clusters.
 
 import { confirmed, showForm } from "./dialogs.js";
-import { button, element, toast } from "./dom.js";
+import { button, element, setText, toast } from "./dom.js";
 import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
 import { t } from "./i18n.js";
@@ -14,6 +14,13 @@ import { hasPush, subscribe } from "./push.js";
 const POLL_MS = 250;
 const WAIT_MS = 120_000;
 
+/** @param {NetworkStatus} status */
+function progressText({ conversations = 0, copied = 0, files = 0, filesCopied = 0, filesObstacle }) {
+  const counts = t`Copied ${copied} of ${conversations} chats and ${filesCopied} of ${files} files.`;
+  if (filesObstacle) return `${counts} ${t`Copying the files has stalled.`} ${filesObstacle}`;
+  return conversations + files > 0 ? counts : "";
+}
+
 export class AddressSession {
   /** Set while the address is logged in. @type {Chat | undefined} */
   chat;
@@ -21,6 +28,8 @@ export class AddressSession {
   #ended;
   /** @type {Promise<unknown>} */
   #resumed;
+  /** The progress of a move, in the open form. */
+  #progress = element("p", { className: "hint", role: "status" });
 
   /**
    * @param {Chat} local
@@ -43,7 +52,8 @@ export class AddressSession {
   }
 
   leave() {
-    const content = [element("p", {}, t`Your other host keeps your address, contacts and history.`)];
+    const content = [element("p", {}, t`Your other host keeps your address, contacts and history.`), this.#progress];
+    setText(this.#progress, "");
     const form = { title: t`Leave this host`, label: t`Leave`, content, fields: [RECOVERY_FIELD], danger: true };
     return showForm(form, async (value) => {
       await this.#local.client.network.leave(value("key"));
@@ -87,6 +97,8 @@ export class AddressSession {
       });
       content.push(create);
     }
+    content.push(this.#progress);
+    setText(this.#progress, "");
     const fields = [
       RECOVERY_FIELD,
       { name: "invitation", label: t`My invitation link, if another server hosts me`, optional: true },
@@ -111,9 +123,11 @@ export class AddressSession {
   /** @param {(status: NetworkStatus) => boolean} isDone */
   async #until(isDone) {
     for (const end = Date.now() + WAIT_MS; Date.now() < end; ) {
-      if (isDone(await this.#local.client.network.status())) return;
+      const status = await this.#local.client.network.status();
+      if (isDone(status)) return;
+      setText(this.#progress, progressText(status));
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
-    throw new Error(t`Your conversations are still being transferred. Try again later.`);
+    throw new Error(t`Your chats and files are still being copied. This continues in the background.`);
   }
 }

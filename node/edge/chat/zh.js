@@ -409,7 +409,10 @@ export default {
   "Your account was deleted.": "你的账号已注销。",
   "Your chats are open in another tab. They move to the tab that you use.":
     "聊天已在另一个标签页中打开，会跟随你正在使用的标签页。",
-  "Your conversations are still being transferred. Try again later.": "你的聊天仍在迁移，请稍后再试。",
+  "Your chats and files are still being copied. This continues in the background.":
+    "你的聊天和文件仍在复制，复制会在后台继续。",
+  "Copied {0} of {1} chats and {2} of {3} files.": "已复制 {0}/{1} 个聊天和 {2}/{3} 个文件。",
+  "Copying the files has stalled.": "文件复制已停滞。",
   "Your earlier messages become unreadable, unless this site has your address's keys.":
     "除非此网站保存有你地址的密钥，否则以前的消息将无法读取。",
   "Your friend request is pending. You can write once it is accepted.": "好友申请正在等待通过，通过后即可发消息。",

@@ -26,6 +26,11 @@ export interface NetworkStatus {
   /** While copying or leaving: the conversations to transfer, and how many of them are done. */
   conversations?: number;
   copied?: number;
+  /** The same for attachments, as reported by the host that has them. A host leaves only once all are copied. */
+  files?: number;
+  filesCopied?: number;
+  /** Why they are not being copied, with a code and a remedy. */
+  filesObstacle?: string;
 }
 
 /** `new`: the key was just generated. `add`: other hosts stay. `only`: they are dropped without being asked. */
