@@ -8,7 +8,7 @@ import { Keys } from "./keys.js";
 import { loaded } from "./on_demand.js";
 import { People } from "./people.js";
 import { isNetworkId, mentionsAccount } from "./sdk/index.js";
-import { isPrivate, keyOf, SYSTEM, unlisted } from "./summaries.js";
+import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./summaries.js";
 import { CHAT_MESSAGE } from "./thread.js";
 import { Threads } from "./threads.js";
 import { Typing } from "./typing.js";
@@ -258,8 +258,8 @@ export class Chat {
 
   /** Updates `keys` in the background. A failure is reported when the user next sends. @param {Conversation} conversation */
   checkKeys(conversation) {
-    if (isPrivate(conversation)) this.keys.refresh().catch(() => {});
-    else if (conversation.account !== SYSTEM) this.keys.check(conversation).catch(() => {});
+    if (!isLocal(conversation.account)) this.keys.check(conversation).catch(() => {});
+    else if (isPrivate(conversation) && !this.keys.status) this.keys.refresh().catch(() => {});
   }
 
   /** Waits for a change of keys or trust, and loads the messages again that were unreadable. @param {Promise<void>} change */

@@ -18,6 +18,7 @@ const UNREAD_MAX = 100;
 /** Why the user cannot write. @type {Partial<Record<PrivateContact["state"], string>>} */
 const RESTRICTIONS = {
   invited: t`You can write once your invitation is accepted.`,
+  accepting: t`Waiting for your contact’s server.`,
   expired: t`Your invitation has expired. Create a new one.`,
   ended: t`This private contact has ended. Exchange a new invitation.`,
 };
@@ -73,7 +74,6 @@ export class PrivateChats {
     if (state === "invited") return t`invitation not accepted yet`;
     if (state === "expired") return t`invitation expired`;
     if (state === "unreachable") return t`no longer receives your messages`;
-    if (state === "accepting") return t`waiting for their first response`;
     if (pending > 0) return t`waiting to send`;
     return incomplete ? t`some earlier messages are missing here` : "";
   }

@@ -482,7 +482,7 @@ export default {
   "invitation not accepted yet": "邀请尚未被接受",
   "invitation expired": "邀请已过期",
   "no longer receives your messages": "已不再接收你的消息",
-  "waiting for their first response": "等待对方首次响应",
+  "Waiting for your contact’s server.": "正在等待对方的服务器。",
   "waiting to send": "等待发送",
   "Waiting to send": "等待发送",
   "some earlier messages are missing here": "此设备缺少部分较早的消息",

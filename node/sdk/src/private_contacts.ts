@@ -11,7 +11,7 @@ import type { Session } from "./session.ts";
 /** How often the module is asked for retries that are due. It involves no I/O. */
 const RETRY_INTERVAL_MS = 2000;
 /** How often the contacts are exchanged with the account's other devices. */
-const SYNC_INTERVAL_MS = 60_000;
+const SYNC_INTERVAL_MS = 300_000;
 /** Further pushes in one round have every contact polled. */
 const PUSHES_MAX = 1000;
 
@@ -74,7 +74,7 @@ export class PrivateContacts {
     return this.#list;
   }
 
-  /** Exchanges the contacts with the account's other devices now, instead of within a minute. */
+  /** Exchanges the contacts with the account's other devices now, instead of within 5 minutes. */
   sync(): Promise<void> {
     return this.#change("privateSync");
   }

@@ -2,7 +2,7 @@
 import { TimError } from "./errors.js";
 import { MailboxConnections } from "./mailbox_connections.js";
 const RETRY_INTERVAL_MS = 2000;
-const SYNC_INTERVAL_MS = 60_000;
+const SYNC_INTERVAL_MS = 300_000;
 const PUSHES_MAX = 1000;
 export class PrivateContacts {
 #session;
