@@ -26,9 +26,13 @@ pub(crate) fn labelled(purpose: &str, bytes: &[u8]) -> Zeroizing<Vec<u8>> {
     clippy::expect_used,
     reason = "vodozemac also panics without a source of randomness"
 )]
+pub(crate) fn fill_random(bytes: &mut [u8]) {
+    getrandom::fill(bytes).expect("the system's random number generator");
+}
+
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).expect("the system's random number generator");
+    fill_random(&mut bytes);
     bytes
 }
 
@@ -119,7 +123,7 @@ impl Signer {
 }
 
 /// The public keys that a box is encrypted to.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Address {
     pub identity: Key,
     pub fallback: Key,
@@ -133,6 +137,11 @@ impl Olm {
         let mut account = Account::new();
         account.generate_fallback_key();
         Self(account)
+    }
+
+    /// Returns an account that only makes one box.
+    pub(crate) fn ephemeral() -> Self {
+        Self(Account::new())
     }
 
     pub(crate) fn from_pickle(pickle: &str) -> Option<Self> {

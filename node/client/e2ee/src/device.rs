@@ -5,6 +5,7 @@ mod identity;
 mod late_grants;
 mod lost_removal;
 mod names;
+mod private;
 mod receive;
 mod resend;
 mod rooms;
@@ -74,6 +75,7 @@ pub struct Device<H> {
     lists: BTreeMap<String, MemberList>,
     /// The recovery key of the latest removal, and when that was.
     held_key: Option<(RecoveryKey, u64)>,
+    private: private::Runtime,
 }
 
 /// The account's keys as the server stores them.
@@ -109,6 +111,7 @@ impl<H: Host> Device<H> {
             inbound: BTreeMap::new(),
             lists: BTreeMap::new(),
             held_key: None,
+            private: private::Runtime::default(),
         })
     }
 

@@ -125,8 +125,11 @@ pub enum Error {
     #[error("you have named 1,000 contacts; remove a name first")]
     TooManyNames,
     /// The text is neither an address nor an invitation.
-    #[error("the address is incomplete or mistyped; it starts with tim1 and has 56 characters")]
+    #[error("{}", tim_address::Error::Malformed)]
     MalformedAddress,
+    /// A checksummed address has a typo.
+    #[error("{}", tim_address::Error::Mistyped)]
+    MistypedAddress,
     /// The address has not signed the host record that the server returned.
     #[error("the server returned an invalid host record for {0}; report this to its administrator")]
     InvalidHostRecord(String),
@@ -152,6 +155,46 @@ pub enum Error {
     /// The export is of a local account.
     #[error("the export holds a local account; use an export of the address")]
     LocalExport,
+    /// A private invitation cannot be parsed, or its signature is wrong.
+    #[error("the invitation is incomplete or was altered; copy all of it again, starting with tim-private:")]
+    DamagedInvitation,
+    /// A private invitation was not accepted in time.
+    #[error("the invitation has expired; ask for a new one")]
+    ExpiredInvitation,
+    /// A private invitation has been accepted before.
+    #[error("the invitation has already been used, and works only once; ask for a new one")]
+    UsedInvitation,
+    /// The inviter has deleted the invitation's mailbox.
+    #[error("the invitation was withdrawn; ask for a new one")]
+    WithdrawnInvitation,
+    /// This identity has created the invitation.
+    #[error("this is your own invitation; pass it to the person that you want to chat with")]
+    OwnInvitation,
+    /// The own cluster's URL cannot be put in an invitation.
+    #[error(
+        "the cluster's URL cannot be used for private contacts; use a ws:// or wss:// URL of at most 200 characters, without credentials or a query"
+    )]
+    InvalidUrl,
+    /// No private contact has this ID.
+    #[error("there is no such private contact; list the contacts to see their IDs")]
+    UnknownContact,
+    /// The private contact's invitation is still open, the contact has ended, or its keys are unusable.
+    #[error(
+        "this private contact cannot receive messages; wait until the invitation is accepted, or send a new one"
+    )]
+    InactiveContact,
+    /// The message is not in the history, is revoked, or is not the user's to change.
+    #[error("the message is unknown, revoked, or not yours to change; choose another one from the history")]
+    UnknownMessage,
+    /// A private message does not fit in the largest entry.
+    #[error("a private message has at most 12,000 bytes; split it")]
+    MessageTooLong,
+    /// Too many messages to a private contact are undelivered.
+    #[error("100 messages to this contact are waiting for delivery; retry after they have been delivered")]
+    QueueFull,
+    /// The vault has no room for another private contact.
+    #[error("you have 300 private contacts and invitations; block one or withdraw an invitation first")]
+    TooManyContacts,
 }
 
 impl Error {
@@ -193,6 +236,7 @@ impl Error {
             Self::NameTaken(_) => "nameTaken",
             Self::TooManyNames => "tooManyNames",
             Self::MalformedAddress => "malformedAddress",
+            Self::MistypedAddress => "mistypedAddress",
             Self::InvalidHostRecord(_) => "invalidHostRecord",
             Self::OtherAddress(_) => "otherAddress",
             Self::NotJoined => "notJoined",
@@ -200,6 +244,18 @@ impl Error {
             Self::TooManyHosts => "tooManyHosts",
             Self::LastHost => "lastHost",
             Self::LocalExport => "localExport",
+            Self::DamagedInvitation => "damagedInvitation",
+            Self::ExpiredInvitation => "expiredInvitation",
+            Self::UsedInvitation => "usedInvitation",
+            Self::WithdrawnInvitation => "withdrawnInvitation",
+            Self::OwnInvitation => "ownInvitation",
+            Self::InvalidUrl => "invalidUrl",
+            Self::UnknownContact => "unknownContact",
+            Self::InactiveContact => "inactiveContact",
+            Self::UnknownMessage => "unknownMessage",
+            Self::MessageTooLong => "messageTooLong",
+            Self::QueueFull => "queueFull",
+            Self::TooManyContacts => "tooManyContacts",
         }
     }
 
@@ -243,7 +299,12 @@ impl Error {
 
     /// Whether the key epoch or the account's keys changed after they were read.
     pub(crate) fn is_conflict(&self) -> bool {
-        matches!(self, Self::Server { info, .. } if info.starts_with("TIM-P118") || info.starts_with("TIM-P119"))
+        self.has_cause("TIM-P118") || self.has_cause("TIM-P119")
+    }
+
+    /// Whether the server refused a request with this TimCluster code.
+    pub(crate) fn has_cause(&self, code: &str) -> bool {
+        matches!(self, Self::Server { info, .. } if info.starts_with(code))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::encoding::{Bytes, from_json, to_json_text};
+use crate::encoding::{Bytes, Key, from_json, to_json_text};
 use crate::network::Network;
 use crate::{Chat, Error};
 
@@ -81,6 +81,14 @@ pub(crate) enum Request<'a> {
         record: &'a Bytes,
     },
     AddressToken,
+    MailboxTokens {
+        mailbox: Blinded,
+    },
+}
+
+#[derive(Serialize)]
+pub(crate) struct Blinded {
+    pub blinded: Vec<Bytes>,
 }
 
 #[derive(Serialize)]
@@ -111,12 +119,21 @@ pub(crate) struct Response {
     pub grants: Option<Vec<Grant>>,
     pub network: Option<Network>,
     pub unavailable: Option<Vec<String>>,
+    pub mailbox_tokens: Option<Tokens>,
 }
 
 #[derive(Deserialize)]
-struct Refusal {
-    code: Option<i32>,
-    info: Option<String>,
+pub(crate) struct Refusal {
+    pub code: Option<i32>,
+    pub info: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Tokens {
+    pub period: i64,
+    pub key: Key,
+    pub evaluated: Vec<Bytes>,
+    pub proof: Bytes,
 }
 
 #[derive(Deserialize)]

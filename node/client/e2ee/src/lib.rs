@@ -29,6 +29,7 @@ mod host;
 mod member_list;
 mod message;
 pub mod network;
+pub mod private;
 mod record;
 mod recovery;
 mod session;

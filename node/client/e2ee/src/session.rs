@@ -86,6 +86,7 @@ pub(crate) fn open_box(grant: &Grant, vault: &Vault) -> Result<Zeroizing<Vec<u8>
     let reader = crypto::box_recipient(&grant.data.0).ok_or(Unreadable::Malformed)?;
     let reader = vault
         .readers
+        .pickles
         .get(&reader)
         .and_then(|pickle| Olm::from_pickle(pickle));
     let key = reader.ok_or(Unreadable::NoKey)?.open_box(&grant.data.0);

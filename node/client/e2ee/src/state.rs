@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::crypto::Olm;
 use crate::encoding::{Key, from_json, to_json};
 use crate::member_list::Entry;
+use crate::private::conversation::Local;
 use crate::vault::Vault;
 use crate::{Encrypted, Error};
 
@@ -14,7 +15,8 @@ const FORMAT: u32 = 1;
 const POSITIONS_MAX: usize = 256;
 const PENDING_GRANTS_MAX: usize = 2_048;
 
-/// A device's keys and its copy of the vault. Anyone who reads the bytes can read the account's encrypted history.
+/// A device's keys, its copy of the vault, and the messages of its private contacts. Anyone who reads the bytes can read the
+/// account's encrypted history.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
@@ -34,6 +36,8 @@ pub struct State {
     pub(crate) pending_grants: Vec<PendingGrant>,
     #[serde(default)]
     pub(crate) ciphertexts: Vec<Ciphertext>,
+    #[serde(default, skip_serializing_if = "Local::is_empty")]
+    pub(crate) private: Local,
 }
 
 /// A message that the application may send again under the same ID.
@@ -78,6 +82,7 @@ impl State {
             positions: Vec::new(),
             pending_grants: Vec::new(),
             ciphertexts: Vec::new(),
+            private: Local::default(),
         }
     }
 

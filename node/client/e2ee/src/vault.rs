@@ -1,6 +1,7 @@
-//! What an account's devices share: readers, pins, and the names of devices and contacts.
+//! What an account's devices share: readers, pins, private contacts, and the names of devices and contacts.
 
 mod pin;
+mod private;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,7 @@ use crate::record::Record;
 use crate::{Chat, Error};
 
 pub(crate) use pin::{Pin, Standing};
+pub(crate) use private::{Pairing, Peer, Readers};
 
 /// The server's 1 MiB, less room for the boxes.
 const PLAINTEXT_BYTES_MAX: usize = 1_000_000;
@@ -21,8 +23,7 @@ const PLAINTEXT_BYTES_MAX: usize = 1_000_000;
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Vault {
-    /// Pickles by fallback key.
-    pub readers: BTreeMap<Key, String>,
+    pub readers: Readers,
     pub devices: BTreeMap<Key, DeviceName>,
     pub contacts: BTreeMap<String, Pin>,
     /// The lowest encrypted `mid` of each encrypted direct conversation.
@@ -59,9 +60,7 @@ pub(crate) struct RoomPin {
 impl Vault {
     /// Adds what `other` knows. Where the two conflict and neither is newer, this copy stays as it is.
     pub(crate) fn merge(&mut self, other: &Self) {
-        for (key, pickle) in &other.readers {
-            self.readers.entry(*key).or_insert_with(|| pickle.clone());
-        }
+        self.readers.merge(&other.readers);
         for (key, name) in &other.devices {
             self.devices.entry(*key).or_insert_with(|| name.clone());
         }
@@ -152,6 +151,7 @@ impl Vault {
         if to_json(self).len() > PLAINTEXT_BYTES_MAX {
             self.contacts.values_mut().for_each(|pin| pin.removed.clear());
             self.names.retain(|_, entry| !entry.name.is_empty());
+            self.readers.pairings.retain(|_, pairing| !pairing.blocked);
         }
     }
 

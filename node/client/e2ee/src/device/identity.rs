@@ -63,7 +63,7 @@ impl State {
     /// Returns whether the state holds a key that reads messages.
     #[must_use]
     pub fn has_readers(&self) -> bool {
-        !self.vault.readers.is_empty()
+        !self.vault.readers.pickles.is_empty()
     }
 }
 
@@ -188,7 +188,7 @@ impl<H: Host> Device<H> {
         Ok(Some(to_json_text(&export)))
     }
 
-    /// Gives this account an exported identity, with its readers and pinned contacts, and adds this device.
+    /// Gives this account an exported identity, with its readers, pins and private contacts, and adds this device.
     pub async fn import_identity(
         &mut self,
         key: &RecoveryKey,
@@ -381,7 +381,10 @@ impl<H: Host> Device<H> {
         let mut vault = self.state.vault.clone();
         if rotate {
             let reader = record.rotate(key);
-            vault.readers.insert(record.reader.fallback, reader.pickle());
+            vault
+                .readers
+                .pickles
+                .insert(record.reader.fallback, reader.pickle());
         }
         record.version = record.version.saturating_add(1);
         record.add_device(key, &self.olm);

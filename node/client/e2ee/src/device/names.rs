@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 use super::Device;
-use crate::address::parse_address;
 use crate::vault::ContactName;
 use crate::{Error, Host};
 
 const NAME_CHARS_MAX: usize = 64;
 /// Keeps the names well below the vault's size limit.
 const NAMES_MAX: usize = 1_000;
+
+pub(super) fn is_valid_name(name: &str) -> bool {
+    name.chars().count() <= NAME_CHARS_MAX
+        && !name.contains(char::is_control)
+        && tim_address::parse(name).is_err()
+}
 
 impl<H: Host> Device<H> {
     /// Returns the private names by account, as of the last [`Device::sync`].
@@ -26,10 +31,7 @@ impl<H: Host> Device<H> {
     /// Gives `account` a name that only this account's devices see. An empty name removes it.
     pub async fn set_name(&mut self, account: &str, name: &str) -> Result<(), Error> {
         let name = name.trim();
-        if name.chars().count() > NAME_CHARS_MAX
-            || name.contains(char::is_control)
-            || parse_address(name).is_some()
-        {
+        if !is_valid_name(name) {
             return Err(Error::InvalidName);
         }
         self.refresh().await?;

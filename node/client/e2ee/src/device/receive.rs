@@ -116,7 +116,7 @@ impl<H: Host> Device<H> {
         failures: &mut Failures,
     ) -> Result<(), Error> {
         let (grants, records) = self.fetch_grants(chat, ids).await?;
-        let readers = &self.state.vault.readers;
+        let readers = &self.state.vault.readers.pickles;
         let lacks_reader = |grant: &Grant| {
             crypto::box_recipient(&grant.data.0).is_some_and(|key| !readers.contains_key(&key))
         };

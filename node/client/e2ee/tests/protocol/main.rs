@@ -13,6 +13,7 @@ mod lies;
 mod messages;
 mod names;
 mod network;
+mod private;
 mod rooms;
 mod server;
 mod user;

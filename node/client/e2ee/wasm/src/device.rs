@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::to_string;
 use tim_e2ee::network::{self, Join, JoinMode};
+use tim_e2ee::private::{self, MailboxHost};
 use tim_e2ee::{Chat, Content, Decrypted, Host, HostError, Incoming, State};
 use wasm_bindgen::prelude::*;
 
@@ -19,6 +20,15 @@ extern "C" {
     #[wasm_bindgen(method, catch, js_name = save)]
     async fn js_save(this: &JsHost, state: Vec<u8>) -> Result<JsValue, JsValue>;
 
+    #[wasm_bindgen(method, js_name = url)]
+    fn js_url(this: &JsHost) -> String;
+
+    #[wasm_bindgen(method, catch, js_name = mailboxInfo)]
+    async fn js_mailbox_info(this: &JsHost, url: &str) -> Result<JsValue, JsValue>;
+
+    #[wasm_bindgen(method, catch, js_name = callMailbox)]
+    async fn js_call_mailbox(this: &JsHost, url: &str, request: &str) -> Result<JsValue, JsValue>;
+
     #[wasm_bindgen(js_namespace = Date)]
     fn now() -> f64;
 }
@@ -26,10 +36,16 @@ extern "C" {
 /// The JavaScript side keeps the cause and reports that instead.
 const HOST_FAILED: &str = "the request or the key store failed";
 
+fn text_of(response: Result<JsValue, JsValue>) -> Result<String, HostError> {
+    Ok(response
+        .ok()
+        .and_then(|text| text.as_string())
+        .ok_or(HOST_FAILED)?)
+}
+
 impl Host for JsHost {
     async fn call(&self, request: String) -> Result<String, HostError> {
-        let response = self.js_call(&request).await.ok();
-        Ok(response.and_then(|text| text.as_string()).ok_or(HOST_FAILED)?)
+        text_of(self.js_call(&request).await)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
@@ -38,6 +54,20 @@ impl Host for JsHost {
 
     fn now_ms(&self) -> u64 {
         now() as u64
+    }
+}
+
+impl MailboxHost for JsHost {
+    fn url(&self) -> String {
+        self.js_url()
+    }
+
+    async fn mailbox_info(&self, url: &str) -> Result<String, HostError> {
+        text_of(self.js_mailbox_info(url).await)
+    }
+
+    async fn call_mailbox(&self, url: &str, request: String) -> Result<String, HostError> {
+        text_of(self.js_call_mailbox(url, &request).await)
     }
 }
 
@@ -61,6 +91,12 @@ struct Arguments {
     mode: JoinMode,
     invitation: Option<String>,
     source: Option<Vec<u8>>,
+    contact: String,
+    text: String,
+    reply_to: Option<String>,
+    before: Option<String>,
+    limit: Option<usize>,
+    url: String,
 }
 
 /// A result of `decrypt`, and the sentence that explains an unreadable one.
@@ -155,12 +191,59 @@ impl Device {
                 None => device.invalidate(chat),
             },
             ("sent", Some(chat)) => device.sent(chat, it.mid),
-            _ => {
-                return Err(Failure::invalid_argument(format!(
-                    "unknown operation {operation}"
-                )));
-            }
+            _ => return run_private(device, &operation, &it).await,
         }
         Ok("null".to_owned())
     }
+}
+
+async fn run_private(
+    device: &mut tim_e2ee::Device<JsHost>,
+    operation: &str,
+    it: &Arguments,
+) -> Result<String, Failure> {
+    let (contact, invitation) = (it.contact.as_str(), it.invitation.as_deref().unwrap_or_default());
+    match operation {
+        "privateDue" => return Ok(to_string(&device.private_due())?),
+        "privateEvents" => return Ok(to_string(&device.private_events())?),
+        "privateContacts" => return Ok(to_string(&device.private_contacts())?),
+        "privateHistory" => {
+            let limit = it.limit.unwrap_or(usize::MAX);
+            return Ok(to_string(&device.private_history(
+                contact,
+                it.before.as_deref(),
+                limit,
+            )?)?);
+        }
+        "privateInspect" => return Ok(to_string(&private::inspect(invitation)?)?),
+        "privateInvite" => return Ok(to_string(&device.private_invite(&it.name).await?)?),
+        "privateAccept" => return Ok(to_string(&device.private_accept(invitation, &it.name).await?)?),
+        "privateSend" => {
+            let message = device
+                .private_send(contact, &it.text, it.reply_to.as_deref())
+                .await?;
+            return Ok(to_string(&message)?);
+        }
+        "privateEdit" => return Ok(to_string(&device.private_edit(contact, &it.id, &it.text).await?)?),
+        "privateRevoke" => return Ok(to_string(&device.private_revoke(contact, &it.id).await?)?),
+        "privateReact" => {
+            return Ok(to_string(
+                &device.private_react(contact, &it.id, &it.text).await?,
+            )?);
+        }
+        "privateSync" => device.private_sync().await?,
+        "privateReceive" => device.private_receive(&it.text).await?,
+        "privatePoll" => device.private_poll(contact).await?,
+        "privateDisconnected" => device.private_disconnected(&it.url),
+        "privateRead" => device.private_read(contact).await?,
+        "privateRename" => device.private_rename(contact, &it.name).await?,
+        "privateMove" => device.private_move(contact).await?,
+        "privateBlock" => device.private_block(contact).await?,
+        _ => {
+            return Err(Failure::invalid_argument(format!(
+                "unknown operation {operation}"
+            )));
+        }
+    }
+    Ok("null".to_owned())
 }

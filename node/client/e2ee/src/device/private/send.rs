@@ -1,0 +1,165 @@
+//! Putting entries in a private contact's mailbox, and their copies in the own one.
+
+use super::Identity;
+use crate::crypto::Address;
+use crate::encoding::Key;
+use crate::private::MailboxHost;
+use crate::private::entry::{self, Card, Envelope};
+use crate::private::mailbox::{self, Inbox, Outbox};
+use crate::vault::{Pairing, Peer};
+use crate::{Device, Error};
+
+/// The two sides of a contact that can be written to.
+struct Sides {
+    identity: Identity,
+    pairing: Pairing,
+    inbox: Inbox,
+    peer: Peer,
+}
+
+impl Sides {
+    fn new(identity: Identity, pairing: &Pairing) -> Option<Self> {
+        Some(Self {
+            identity,
+            inbox: pairing.inboxes.last()?.clone(),
+            peer: pairing.peer.clone()?,
+            pairing: pairing.clone(),
+        })
+    }
+
+    const fn envelope(&self) -> Envelope {
+        Envelope {
+            signer: self.identity.signer,
+            pair: self.pairing.pair,
+            knows: (self.peer.generation, self.peer.outbox.revision),
+            item: None,
+            card: None,
+            read: None,
+        }
+    }
+
+    fn card(&self, writer: Option<Key>) -> Envelope {
+        let card = Card {
+            record: self.identity.record.clone(),
+            mailbox: self.inbox.outbox(),
+            writer,
+        };
+        Envelope {
+            card: Some(card),
+            ..self.envelope()
+        }
+    }
+}
+
+impl<H: MailboxHost> Device<H> {
+    /// Puts a guest's first entry, which replaces the invitation's write key.
+    pub(super) async fn greet(&mut self, pairing: &Pairing, invitation: Key) -> Result<(), Error> {
+        let sides = Sides::new(self.identity().await?, pairing).ok_or(Error::InactiveContact)?;
+        let Peer { reader, outbox, .. } = &sides.peer;
+        let card = sides.card(Some(outbox.writer));
+        self.put(&card, *reader, outbox, Some(invitation)).await
+    }
+
+    /// Sends what is queued. A failure at either mailbox does not hold up the other.
+    pub(super) async fn flush(&mut self, contact: &str) -> Result<(), Error> {
+        let identity = self.identity().await?;
+        let pairing = self.active_pairing(contact).ok();
+        let Some(sides) = pairing.and_then(|pairing| Sides::new(identity, pairing)) else {
+            return Ok(());
+        };
+        let mut delivered = self.deliver(&sides).await;
+        if delivered
+            .as_ref()
+            .is_err_and(|error| error.has_cause(mailbox::DELETED))
+        {
+            self.conversation(contact).gone = Some(sides.peer.outbox.id);
+            delivered = Ok(());
+        }
+        let cards = self.copy_card(&sides).await;
+        delivered.and(self.copy(&sides).await).and(cards)
+    }
+
+    async fn deliver(&mut self, sides: &Sides) -> Result<(), Error> {
+        let Sides { pairing, peer, .. } = sides;
+        let (contact, stamp) = (pairing.id.as_str(), self.stamp(pairing));
+        if !self.conversation(contact).is_reachable(pairing) {
+            return Ok(());
+        }
+        if self.conversation(contact).must_announce(pairing, stamp) {
+            self.put(&sides.card(None), peer.reader, &peer.outbox, None)
+                .await?;
+            let now_ms = self.host.now_ms();
+            let conversation = self.conversation(contact);
+            (conversation.announced, conversation.announced_ms) = (stamp, now_ms);
+        }
+        while let Some(id) = self.conversation(contact).undelivered.first().cloned() {
+            let envelope = Envelope {
+                item: self.conversation(contact).history.get(&id).cloned(),
+                ..sides.envelope()
+            };
+            self.put(&envelope, peer.reader, &peer.outbox, None).await?;
+            let conversation = self.conversation(contact);
+            conversation.undelivered.remove(0);
+            conversation.uncopied.push(id.clone());
+            self.private.changed.insert((contact.to_owned(), id));
+        }
+        Ok(())
+    }
+
+    /// Tells the other devices of a new reader or mailbox, in every mailbox that they may be reading.
+    async fn copy_card(&mut self, sides: &Sides) -> Result<(), Error> {
+        let Sides {
+            pairing, identity, ..
+        } = sides;
+        let stamp = self.stamp(pairing);
+        let mut result = Ok(());
+        for inbox in self.conversation(&pairing.id).inboxes(pairing) {
+            if self
+                .conversation(&pairing.id)
+                .must_copy_card(pairing, inbox, stamp)
+            {
+                match self
+                    .put(&sides.card(None), identity.reader, &inbox.outbox(), None)
+                    .await
+                {
+                    Ok(()) => self.conversation(&pairing.id).cursor(inbox).card = stamp,
+                    Err(error) => result = Err(error),
+                }
+            }
+        }
+        result
+    }
+
+    async fn copy(&mut self, sides: &Sides) -> Result<(), Error> {
+        let (contact, reader) = (sides.pairing.id.as_str(), sides.identity.reader);
+        let outbox = sides.inbox.outbox();
+        loop {
+            let conversation = self.conversation(contact);
+            let (next, read) = (conversation.uncopied.first(), conversation.read);
+            if next.is_none() && read <= conversation.read_copied {
+                return Ok(());
+            }
+            let envelope = Envelope {
+                item: next.and_then(|id| conversation.history.get(id)).cloned(),
+                read: Some(read),
+                ..sides.envelope()
+            };
+            self.put(&envelope, reader, &outbox, None).await?;
+            let conversation = self.conversation(contact);
+            conversation.read_copied = read;
+            conversation.uncopied.drain(..conversation.uncopied.len().min(1));
+        }
+    }
+
+    async fn put(
+        &mut self,
+        envelope: &Envelope,
+        reader: Address,
+        outbox: &Outbox,
+        invitation: Option<Key>,
+    ) -> Result<(), Error> {
+        let connection = self.connect(&outbox.url).await?;
+        let data = entry::seal(&self.olm.sign(envelope), reader, outbox).ok_or(Error::InactiveContact)?;
+        connection.put(&self.host, outbox, data, invitation).await
+    }
+}
