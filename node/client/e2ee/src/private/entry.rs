@@ -72,10 +72,11 @@ impl Card {
     }
 }
 
+/// An account that reads as an address, in any form, must be the signer's.
 pub(crate) fn is_valid_peer(peer: &Peer) -> bool {
     peer.account.len() <= ACCOUNT_BYTES_MAX
         && !peer.account.contains(char::is_control)
-        && master_of(&peer.account).is_none_or(|master| master == peer.master)
+        && (tim_address::parse(&peer.account).is_err() || master_of(&peer.account) == Some(peer.master))
         && is_valid_url(&peer.outbox.url)
 }
 

@@ -2,5 +2,6 @@
 
 mod cases;
 mod histories;
+mod interruptions;
 mod mailboxes;
 mod phone;

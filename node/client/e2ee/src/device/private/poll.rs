@@ -125,7 +125,7 @@ impl<H: MailboxHost> Device<H> {
         self.finish_acceptance(contact).await?;
         self.identity().await?;
         let received = self.receive(contact).await;
-        if self.has_ended(self.pairing(contact)?) {
+        if self.has_ended(self.pairing(contact)?) && !matches!(received, Ok(None)) {
             return self.close(contact).await;
         }
         let Some(replaced) = received? else {

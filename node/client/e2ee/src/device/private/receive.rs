@@ -119,8 +119,8 @@ impl<H: MailboxHost> Device<H> {
     async fn replace_if_lost(&mut self, contact: &str, inbox: &Inbox, error: Error) -> Result<(), Error> {
         let deleted = error.has_cause(mailbox::DELETED);
         // A new mailbox may not have reached this data centre.
-        let is_missing =
-            error.has_cause(mailbox::NOT_FOUND) && self.host.now_ms() > inbox.created_ms + DAY_MS;
+        let is_missing = error.has_cause(mailbox::NOT_FOUND)
+            && self.host.now_ms() > inbox.created_ms.saturating_add(DAY_MS);
         if !(deleted || (is_missing && self.pairing(contact)?.is_current(inbox))) {
             return Err(error);
         }
@@ -212,9 +212,10 @@ impl<H: MailboxHost> Device<H> {
             other_side(pairing.side()),
             peer.removed.contains(&envelope.signer.device),
         );
-        let now_ms = self.host.now_ms();
+        let (now_ms, stamp) = (self.host.now_ms(), self.stamp(pairing));
         let conversation = self.conversation(contact);
-        if !retired {
+        // Confirming a future card would suppress it.
+        if !retired && envelope.knows <= stamp {
             conversation.confirmed = conversation.confirmed.max(envelope.knows);
             // A card that is still unconfirmed was lost.
             if now_ms > conversation.announced_ms + DAY_MS {

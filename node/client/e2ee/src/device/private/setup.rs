@@ -199,9 +199,9 @@ impl<H: MailboxHost> Device<H> {
     }
 
     pub(super) async fn replace_inbox(&mut self, contact: &str) -> Result<(), Error> {
-        let step = self.active_pairing(contact)?.revision() / REVISION_STEP + 1;
+        let last = self.active_pairing(contact)?.revision() | (REVISION_STEP - 1);
         let inbox = Inbox {
-            revision: step * REVISION_STEP + u64::from_le_bytes(crypto::random()) % REVISION_STEP,
+            revision: last.saturating_add(1 + u64::from_le_bytes(crypto::random()) % REVISION_STEP),
             ..self.create_inbox(None).await?
         };
         self.pairing_mut(contact)?.add_inbox(&inbox);

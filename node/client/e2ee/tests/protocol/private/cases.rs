@@ -3,42 +3,19 @@
 use std::sync::atomic::Ordering;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use chacha20poly1305::XChaCha20Poly1305;
+use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use rand_voprf::RngCore as _;
 use serde_json::{Value, json};
 use tim_e2ee::private::{ContactState, inspect, is_invitation};
 use tim_e2ee::{RecoveryKey, State};
+use vodozemac::olm::{Account, SessionConfig};
+use vodozemac::{Curve25519PublicKey, base64_decode};
 
 use super::mailboxes::{DAY_MS, Random};
-use super::phone::{Network, Phone, URLS};
-use crate::server::{decode, encode, text};
+use super::phone::{Network, Pair, Phone, URLS, pair};
+use crate::server::{decode, encode, items, text};
 use crate::user::{failure, run};
-
-/// `ALICE` on the first cluster has invited `BOB` on the second.
-struct Pair {
-    network: Network,
-    alice: Phone,
-    bob: Phone,
-    /// Each side's ID of the other.
-    to_bob: String,
-    to_alice: String,
-    invitation: String,
-}
-
-fn pair() -> Pair {
-    let network = Network::new();
-    let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
-    let invitation = run(alice.device.private_invite("Bobby")).unwrap();
-    let to_alice = run(bob.device.private_accept(&invitation.text, "")).unwrap();
-    alice.poll(&invitation.contact);
-    Pair {
-        network,
-        alice,
-        bob,
-        to_bob: invitation.contact,
-        to_alice,
-        invitation: invitation.text,
-    }
-}
 
 /// Changes a device's conversation, as a modified client could.
 fn tamper(phone: &mut Phone, contact: &str, change: impl FnOnce(&mut Value)) {
@@ -180,7 +157,7 @@ fn invitation_with_an_unsafe_url_or_a_false_address_is_damaged() {
         alice, invitation, ..
     } = pair();
     let state: Value = serde_json::from_str(&alice.saved_state()).unwrap();
-    let device = vodozemac::olm::Account::from_libolm_pickle(text(&state["olm"]), b"tim.e2ee.v1").unwrap();
+    let device = Account::from_libolm_pickle(text(&state["olm"]), b"tim.e2ee.v1").unwrap();
     let signed = BASE64_URL_SAFE_NO_PAD
         .decode(invitation.strip_prefix("tim-private:").unwrap())
         .unwrap();
@@ -209,7 +186,12 @@ fn invitation_with_an_unsafe_url_or_a_false_address_is_damaged() {
             "{url}"
         );
     }
-    for account in [RecoveryKey::generate().address().as_str(), "A\u{1b}[2J"] {
+    let other = RecoveryKey::generate().address();
+    for account in [
+        other.as_str(),
+        &tim_address::to_checksummed(&[7; 32]),
+        "A\u{1b}[2J",
+    ] {
         assert_eq!(failure(inspect_with("/account", account)), "damagedInvitation");
     }
 }
@@ -539,4 +521,98 @@ fn contacts_follow_an_exported_identity() {
     assert_eq!(bob.contact(&to_alice).account.as_deref(), Some("ALICIA"));
     moved.poll(&to_bob);
     assert_eq!(moved.texts(&to_bob), ["new account", "hello"]);
+}
+
+fn record_of(network: &Network, account: &str) -> Value {
+    network.server.data().keys[account]["records"][0]["record"].clone()
+}
+
+/// Writes an entry of the newest device in `record` as the specification describes it, and stores it in the contact's mailbox.
+fn forge(network: &Network, phone: &Phone, record: &Value, mut envelope: Value) {
+    let state: Value = serde_json::from_str(&phone.saved_state()).unwrap();
+    let mut readers = state["vault"]["readers"].as_object().unwrap().values();
+    let contact = readers
+        .find_map(|value| text(value).strip_prefix("tim.private.v1 "))
+        .unwrap();
+    let contact: Value = serde_json::from_str(contact).unwrap();
+    let (reader, outbox) = (&contact["peer"]["reader"], &contact["peer"]["outbox"]);
+    let record: Value = serde_json::from_slice(&decode(record)[64..]).unwrap();
+    let listed = items(&record["devices"]).last().unwrap();
+    envelope["signer"] =
+        json!({"master": record["master"], "device": listed["key"], "certificate": listed["certificate"]});
+    envelope["pair"] = envelope.get("pair").unwrap_or(&contact["pair"]).clone();
+    envelope["knows"] = json!([1_u64 << 50, 0]);
+    if let Some(card) = envelope.get_mut("card") {
+        card["mailbox"] = outbox.clone();
+    }
+    let device = Account::from_libolm_pickle(text(&state["olm"]), b"tim.e2ee.v1").unwrap();
+    let signature = device.sign(format!("tim.e2ee.v1 entry\0{envelope}")).to_bytes();
+    let key = |name: &str| Curve25519PublicKey::from_base64(text(&reader[name])).unwrap();
+    let session =
+        Account::new().create_outbound_session(SessionConfig::version_1(), key("identity"), key("fallback"));
+    let signed = [signature.as_slice(), envelope.to_string().as_bytes()].concat();
+    let boxed = session.unwrap().encrypt(signed).unwrap().to_parts().1;
+    let mut padded = [
+        u16::try_from(boxed.len()).unwrap().to_be_bytes().as_slice(),
+        &boxed,
+    ]
+    .concat();
+    padded.resize(4_096 - 40, 0);
+    let (id, seal) = (
+        base64_decode(text(&outbox["id"])).unwrap(),
+        base64_decode(text(&outbox["seal"])).unwrap(),
+    );
+    let aad = [b"tim.e2ee.v1 seal\0".as_slice(), &id].concat();
+    let cipher = XChaCha20Poly1305::new_from_slice(&seal).unwrap();
+    let sealed = cipher
+        .encrypt(
+            &[0; 24].into(),
+            Payload {
+                msg: &padded,
+                aad: &aad,
+            },
+        )
+        .unwrap();
+    let mut cluster = network.cluster(0);
+    let mailbox = cluster.mailboxes.get_mut(text(&encode(&id))).unwrap();
+    mailbox
+        .entries
+        .push(encode(&[[0; 24].as_slice(), &sealed].concat()));
+}
+
+#[test]
+fn forged_pair_card_and_confirmation_are_ignored() {
+    let Pair {
+        network,
+        mut alice,
+        mut bob,
+        to_bob,
+        to_alice,
+        ..
+    } = pair();
+    let lost = bob.add_device("lost");
+    let old = record_of(&network, "BOB");
+    let item = |text: &str| json!({"id": format!("b{:015}", text.len()), "order": 1, "text": text});
+    forge(&network, &lost, &old, json!({"item": item("valid")}));
+    forge(
+        &network,
+        &lost,
+        &old,
+        json!({"item": item("from another pair"), "pair": encode(&[0; 32])}),
+    );
+    run(bob.device.remove_device(&bob.key, "lost")).unwrap();
+    forge(
+        &network,
+        &lost,
+        &old,
+        json!({"card": {"record": record_of(&network, "BOB")}}),
+    );
+    alice.poll(&to_bob);
+    assert_eq!(alice.texts(&to_bob), ["valid"]);
+    assert_eq!(alice.contact(&to_bob).url.as_deref(), Some(URLS[1]));
+
+    alice.device.host().home.store(1, Ordering::Relaxed);
+    run(alice.device.private_move(&to_bob)).unwrap();
+    bob.poll(&to_alice);
+    assert_eq!(bob.contact(&to_alice).url.as_deref(), Some(URLS[1]));
 }

@@ -529,7 +529,7 @@ fn check_coverage(seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn random_histories() {
-    check_coverage([0, 1, 2]);
+    check_coverage([0, 1, 2, 3]);
 }
 
 /// `TIM_TEST_MODEL_SEEDS=100..200` runs other seeds.

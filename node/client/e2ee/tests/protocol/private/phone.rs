@@ -296,3 +296,30 @@ impl Phone {
         run(self.device.private_poll(contact)).unwrap();
     }
 }
+
+/// `ALICE` on the first cluster has invited `BOB` on the second.
+pub(crate) struct Pair {
+    pub network: Network,
+    pub alice: Phone,
+    pub bob: Phone,
+    /// Each side's ID of the other.
+    pub to_bob: String,
+    pub to_alice: String,
+    pub invitation: String,
+}
+
+pub(crate) fn pair() -> Pair {
+    let network = Network::new();
+    let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
+    let invitation = run(alice.device.private_invite("Bobby")).unwrap();
+    let to_alice = run(bob.device.private_accept(&invitation.text, "")).unwrap();
+    alice.poll(&invitation.contact);
+    Pair {
+        network,
+        alice,
+        bob,
+        to_bob: invitation.contact,
+        to_alice,
+        invitation: invitation.text,
+    }
+}
