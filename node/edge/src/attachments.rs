@@ -1,13 +1,14 @@
 //! The HTTP routes that transfer attachments. The ticket in the path is the only credential, so any origin may use them.
 
 mod headers;
+mod tus;
 
 use crate::edge::Edge;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::any;
 use axum::{Extension, Json, Router, middleware};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{node, protocol};
 use tim_node_runtime::listener::Arrival;
-use tim_node_service::attachments::{Content, UploadBody};
+use tim_node_service::attachments::{Content, Continuation, UploadBody};
 use tim_node_service::messenger::attachments::PATH_PREFIX;
 use tim_node_service::{AttachmentError, Error, tim};
 use tim_telemetry::{Kind, Span, names};
@@ -30,19 +31,55 @@ use tower_http::cors::{Any, CorsLayer};
 const LINGER: Duration = Duration::from_secs(5);
 /// Content is copied to the connection in pieces of this size, so that a stalled one keeps no larger buffer alive.
 const PIECE_BYTES: usize = 16 << 10;
+/// `POST` stands for another method, in tus clients that cannot send `PATCH`.
+const METHODS: [Method; 6] = [
+    Method::GET,
+    Method::HEAD,
+    Method::PUT,
+    Method::PATCH,
+    Method::POST,
+    Method::DELETE,
+];
 
 pub(crate) fn router() -> Router<Arc<Edge>> {
     let cors = CorsLayer::new()
         .allow_origin(Any)
-        .allow_methods([Method::GET, Method::HEAD, Method::PUT, Method::DELETE])
+        .allow_methods(METHODS)
         .allow_headers(Any)
         .expose_headers(Any);
-    let methods = get(download).put(upload).delete(cancel);
     let protected = middleware::map_response(|response| std::future::ready(headers::protect(response)));
+    let announced = middleware::map_response(|response| std::future::ready(tus::announce(response)));
     Router::new()
-        .route(&format!("{PATH_PREFIX}{{ticket}}"), methods)
+        .route(&format!("{PATH_PREFIX}{{ticket}}"), any(dispatch))
         .layer(protected)
         .layer(cors)
+        .layer(announced)
+}
+
+async fn dispatch(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    Path(ticket): Path<String>,
+    method: Method,
+    request: HeaderMap,
+    body: Body,
+) -> Response {
+    let method = match method {
+        Method::POST => tus::overriding_method(&request).unwrap_or(Method::POST),
+        method => method,
+    };
+    let step = match method {
+        Method::PUT => Ok(Step::Whole),
+        Method::PATCH => tus::offset(&method, &request).map(Step::Resume),
+        Method::HEAD if tus::is_used(&request) => tus::offset(&method, &request).map(Step::Resume),
+        Method::GET | Method::HEAD => return download(&edge, arrival, &ticket, method, &request).await,
+        Method::DELETE => return cancel(&edge, &ticket).await,
+        _ => {
+            let allowed = [(header::ALLOW, "GET,HEAD,PUT,PATCH,DELETE")];
+            return (StatusCode::METHOD_NOT_ALLOWED, allowed).into_response();
+        }
+    };
+    upload(edge, arrival, ticket, step, body).await
 }
 
 #[derive(serde::Serialize)]
@@ -58,9 +95,11 @@ fn error_response(error: &Error) -> Response {
             AttachmentError::Disabled | AttachmentError::NoSuchUpload | AttachmentError::NotFound => {
                 StatusCode::NOT_FOUND
             }
-            AttachmentError::AlreadyUploaded | AttachmentError::AlreadySent => StatusCode::CONFLICT,
+            AttachmentError::AlreadyUploaded
+            | AttachmentError::AlreadySent
+            | AttachmentError::WrongOffset(_) => StatusCode::CONFLICT,
             AttachmentError::TooLong(_) => StatusCode::PAYLOAD_TOO_LARGE,
-            AttachmentError::TimedOut(_) => StatusCode::REQUEST_TIMEOUT,
+            AttachmentError::TimedOut(_) | AttachmentError::Paused(_) => StatusCode::REQUEST_TIMEOUT,
             _ => StatusCode::BAD_REQUEST,
         },
         _ if error.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
@@ -78,11 +117,19 @@ fn error_response(error: &Error) -> Response {
     (status, retry, Json(body)).into_response()
 }
 
-/// Runs in a task of its own, which cleans up even if the connection is gone.
+/// What a request does to an upload.
+enum Step {
+    Whole,
+    /// Continues at this offset, or queries it.
+    Resume(Option<u64>),
+}
+
+/// Runs in a task of its own, which cleans up or saves the content even if the connection is gone.
 async fn upload(
-    State(edge): State<Arc<Edge>>,
-    Extension(arrival): Extension<Arrival>,
-    Path(ticket): Path<String>,
+    edge: Arc<Edge>,
+    arrival: Arrival,
+    ticket: String,
+    step: Result<Step, tus::Malformed>,
     body: Body,
 ) -> Response {
     let length = body.size_hint().exact();
@@ -91,7 +138,14 @@ async fn upload(
     tokio::spawn(async move {
         let mut span = Span::root(&names::ATTACHMENT_UPLOAD, Kind::Server);
         let busy = arrival.busy();
-        let result = Box::pin(edge.service.receive_upload(&ticket, length, &mut body)).await;
+        let result = match step {
+            Ok(step) => Box::pin(receive(&edge, &ticket, step, length, &mut body)).await,
+            Err((status, expected)) => {
+                let error = Error::Invalid(expected.to_owned());
+                span.fail(error.name());
+                Ok((status, error_response(&error)).into_response())
+            }
+        };
         if let Err(error) = &result {
             span.fail(error.name());
         }
@@ -99,29 +153,50 @@ async fn upload(
         let _ = respond.send(result);
         let _ = timeout(LINGER, async { while let Some(Ok(_)) = body.next().await {} }).await;
     });
-    let aborted = |_| Err(Error::overloaded("the node is stopping: start a new upload"));
-    match response.await.unwrap_or_else(aborted) {
-        Ok(()) => StatusCode::CREATED.into_response(),
-        Err(error) => error_response(&error),
-    }
+    let aborted = |_| Err(Error::overloaded("the node is stopping: try again"));
+    let result = response.await.unwrap_or_else(aborted);
+    result.unwrap_or_else(|error| error_response(&error))
 }
 
-async fn cancel(State(edge): State<Arc<Edge>>, Path(ticket): Path<String>) -> Response {
-    match Box::pin(edge.service.cancel_upload(&ticket)).await {
+async fn receive(
+    edge: &Edge,
+    ticket: &str,
+    step: Step,
+    length: Option<u64>,
+    body: &mut UploadBody,
+) -> Result<Response, Error> {
+    let Step::Resume(offset) = step else {
+        edge.service.receive_upload(ticket, length, body).await?;
+        return Ok(StatusCode::CREATED.into_response());
+    };
+    let mut nothing: UploadBody = stream::empty().boxed();
+    let (status, length, body) = match offset {
+        Some(_) => (StatusCode::NO_CONTENT, length, body),
+        None => (StatusCode::OK, None, &mut nothing),
+    };
+    let request = Continuation { offset, length };
+    Ok(tus::respond(
+        status,
+        edge.service.resume_upload(ticket, request, body).await?,
+    ))
+}
+
+async fn cancel(edge: &Edge, ticket: &str) -> Response {
+    match Box::pin(edge.service.cancel_upload(ticket)).await {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error) => error_response(&error),
     }
 }
 
 async fn download(
-    State(edge): State<Arc<Edge>>,
-    Extension(arrival): Extension<Arrival>,
-    Path(ticket): Path<String>,
+    edge: &Edge,
+    arrival: Arrival,
+    ticket: &str,
     method: Method,
-    request: HeaderMap,
+    request: &HeaderMap,
 ) -> Response {
     let mut span = Span::root(&names::ATTACHMENT_DOWNLOAD, Kind::Server);
-    let served = Box::pin(serve(&edge, arrival, &ticket, method, &request)).await;
+    let served = Box::pin(serve(edge, arrival, ticket, method, request)).await;
     served.unwrap_or_else(|error| {
         span.fail(error.name());
         error_response(&error)

@@ -108,9 +108,8 @@ pub(super) fn protect(mut response: Response) -> Response {
         ("referrer-policy", "no-referrer"),
         ("cache-control", "private, no-cache"),
     ] {
-        response
-            .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
+        let entry = response.headers_mut().entry(name);
+        entry.or_insert(HeaderValue::from_static(value));
     }
     response
 }

@@ -1,5 +1,9 @@
 //! Receives the content of a reserved attachment.
 
+mod resume;
+
+pub use resume::{Continuation, Progress};
+
 use super::{Attachments, object_name};
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;

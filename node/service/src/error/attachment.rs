@@ -30,7 +30,7 @@ pub enum AttachmentError {
     NotFound,
     #[error("the content has been uploaded or is being uploaded: send its message, or start a new upload")]
     AlreadyUploaded,
-    #[error("the content has not been uploaded: wait for the response to the PUT request")]
+    #[error("the content has not been uploaded: complete the upload first")]
     NotUploaded,
     #[error("the attachment has been sent with another message: upload the file again")]
     AlreadySent,
@@ -40,6 +40,12 @@ pub enum AttachmentError {
     Incomplete { received: u64, size: u64 },
     #[error("the upload exceeded {0}: start a new one")]
     TimedOut(&'static str),
+    #[error("the upload continues at byte {0}: query its offset with HEAD, and send the rest")]
+    WrongOffset(u64),
+    #[error("the connection failed during the upload: query its offset with HEAD, and send the rest")]
+    Interrupted,
+    #[error("the request exceeded {0}: query the upload's offset with HEAD, and send the rest")]
+    Paused(&'static str),
 }
 
 impl AttachmentError {
@@ -53,7 +59,11 @@ impl AttachmentError {
             Self::InvalidPath => &protocol::ATTACHMENT_PATH_INVALID,
             Self::NoSuchUpload | Self::NotFound => &protocol::NO_SUCH_OBJECT,
             Self::AlreadyUploaded | Self::NotUploaded | Self::AlreadySent => &protocol::REFUSED_BY_A_RULE,
-            Self::Incomplete { .. } | Self::TimedOut(_) => &protocol::UPLOAD_INCOMPLETE,
+            Self::Incomplete { .. }
+            | Self::TimedOut(_)
+            | Self::WrongOffset(_)
+            | Self::Interrupted
+            | Self::Paused(_) => &protocol::UPLOAD_INCOMPLETE,
         }
     }
 }

@@ -6,11 +6,13 @@ mod cipher;
 mod download;
 mod reader;
 mod s3;
+mod staging;
 mod writer;
 
 pub use cipher::FileKey;
 pub use download::download;
 pub use s3::client as s3_client;
+pub use staging::Staging;
 pub use writer::Writer;
 
 use object_store::aws::AmazonS3;
@@ -55,6 +57,15 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether the store works, but the file is missing or damaged.
+    #[must_use]
+    pub fn is_data_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::Damaged | Self::Store(object_store::Error::NotFound { .. })
+        )
+    }
+
     fn file(path: &std::path::Path, reason: impl ToString) -> Self {
         Self::File {
             path: path.to_owned(),
@@ -118,7 +129,7 @@ impl Blobs {
     pub async fn delete(&self, name: &str, multipart: Option<&str>) -> Result<(), Error> {
         let path = self.path(name);
         match (&self.backend, multipart) {
-            (Backend::S3(s3), Some(id)) => if_found(s3.abort_multipart(&path, &id.to_owned()).await)?,
+            (Backend::S3(s3), Some(id)) => abort_multipart(s3, &path, id).await?,
             (Backend::S3(_), None) => {}
             (Backend::Directory(directory), _) => {
                 // `object_store` writes to this name before it renames the file, and hides it from its own API.
@@ -145,6 +156,10 @@ impl Blobs {
     fn path(&self, name: &str) -> Path {
         Path::from(format!("{}/{name}", self.prefix))
     }
+}
+
+async fn abort_multipart(s3: &AmazonS3, path: &Path, id: &str) -> Result<(), Error> {
+    if_found(s3.abort_multipart(path, &id.to_owned()).await)
 }
 
 fn if_found(result: object_store::Result<()>) -> Result<(), Error> {

@@ -128,3 +128,46 @@ async fn delete_removes_the_staged_file_of_a_crashed_writer() {
         assert_eq!(files(&directory), 0);
     }
 }
+
+#[tokio::test]
+async fn overlapping_assemblies_write_the_same_file_and_other_parts_get_another_key() {
+    let (blobs, directory) = open();
+    let (size, part) = ((1 << 20) + 5, 1 << 20);
+    let (content, staging) = (content(size), blobs.staging("file", &[7; 32], size));
+    for (id, bytes) in [
+        (1, &content[..part]),
+        (2, &content[part..]),
+        (3, &content[part..]),
+    ] {
+        staging.write(id, bytes).await.unwrap();
+    }
+    let stored = |name: &str| std::fs::read(directory.path().join(name)).unwrap();
+    assert_ne!(stored("file.0000000000000002"), stored("file.0000000000000003"));
+    assert_ne!(staging.file_key(&[1, 2]), staging.file_key(&[1, 3]));
+
+    let (ids, mut writers, mut results) = ([1, 2], Vec::new(), Vec::new());
+    for _ in 0..3 {
+        writers.push(staging.begin(&ids).await.unwrap());
+    }
+    let crashed = writers.pop().unwrap();
+    let remains = [crashed.multipart_id().unwrap().to_owned()];
+    std::mem::forget(crashed);
+    assert!(!staging.is_assembled(&ids).await.unwrap());
+    for writer in &mut writers {
+        staging.assemble(&ids, writer).await.unwrap();
+        results.push(stored("file"));
+    }
+    assert!(results[0] == results[1]);
+
+    blobs
+        .delete_parts("file", vec![1, 2, 3, 4], &remains)
+        .await
+        .unwrap();
+    assert!(files(&directory) == 1 && staging.is_assembled(&ids).await.unwrap());
+    assert!(
+        read(&blobs, &staging.file_key(&ids), size, 0..size)
+            .await
+            .unwrap()
+            == content
+    );
+}

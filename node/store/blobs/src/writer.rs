@@ -16,7 +16,11 @@ const DIRECTORY_PART_CHUNKS: u64 = 4;
 enum Target<'a> {
     /// The file fits one request.
     Whole,
-    Staged(Box<dyn MultipartUpload>),
+    Staged {
+        upload: Box<dyn MultipartUpload>,
+        /// Where the file is written before it is renamed, and the ID of that attempt.
+        temporary: Option<(Path, String)>,
+    },
     /// Uses the low-level API, which reveals the ID that is needed to abort the upload after a crash.
     Multipart {
         s3: &'a AmazonS3,
@@ -45,43 +49,65 @@ impl Blobs {
     /// # Errors
     /// If the store fails.
     pub async fn create(&self, name: &str, size: u64) -> Result<Writer<'_>, Error> {
-        let mut key = Zeroizing::new(FileKey::default());
-        aws_lc_rs::rand::fill(key.as_mut_slice()).map_err(|_| Error::Damaged)?;
-        let (path, cipher) = (self.path(name), Cipher::new(&key, size)?);
-        let part_chunks = match self.backend {
-            Backend::Directory(_) => DIRECTORY_PART_CHUNKS,
-            Backend::S3(_) => S3_PART_CHUNKS,
-        };
-        let target = match &self.backend {
-            _ if cipher.chunks() <= part_chunks => Target::Whole,
-            Backend::Directory(directory) => Target::Staged(directory.put_multipart(&path).await?),
-            Backend::S3(s3) => Target::Multipart {
-                s3,
-                id: s3.create_multipart(&path).await?,
-                parts: Vec::new(),
-            },
-        };
-        Ok(Writer {
-            blobs: self,
-            path,
-            target,
-            key,
-            cipher,
-            index: 0,
-            chunk: Vec::new(),
-            part: Vec::new(),
-            part_chunks,
-        })
+        let mut key = FileKey::default();
+        aws_lc_rs::rand::fill(&mut key).map_err(|_| Error::Damaged)?;
+        Writer::begin(self, name, key, size, None).await
     }
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    /// Buffers the whole file, and writes it in one request.
+    pub(crate) fn whole(blobs: &'a Blobs, name: &str, key: FileKey, size: u64) -> Result<Self, Error> {
+        Ok(Self {
+            blobs,
+            path: blobs.path(name),
+            target: Target::Whole,
+            key: Zeroizing::new(key),
+            cipher: Cipher::new(&key, size)?,
+            index: 0,
+            chunk: Vec::new(),
+            part: Vec::new(),
+            part_chunks: u64::MAX,
+        })
+    }
+
+    /// Writers that may overlap need different values of `attempt`, so that the remains of each can be deleted.
+    pub(crate) async fn begin(
+        blobs: &'a Blobs,
+        name: &str,
+        key: FileKey,
+        size: u64,
+        attempt: Option<String>,
+    ) -> Result<Self, Error> {
+        let mut writer = Self::whole(blobs, name, key, size)?;
+        writer.part_chunks = match blobs.backend {
+            Backend::Directory(_) => DIRECTORY_PART_CHUNKS,
+            Backend::S3(_) => S3_PART_CHUNKS,
+        };
+        writer.target = match &blobs.backend {
+            _ if writer.cipher.chunks() <= writer.part_chunks => Target::Whole,
+            Backend::Directory(directory) => {
+                let temporary = attempt.map(|id| (blobs.path(&format!("{name}.{id}")), id));
+                let path = temporary.as_ref().map_or(&writer.path, |(path, _)| path);
+                let upload = directory.put_multipart(path).await?;
+                Target::Staged { upload, temporary }
+            }
+            Backend::S3(s3) => Target::Multipart {
+                s3,
+                id: s3.create_multipart(&writer.path).await?,
+                parts: Vec::new(),
+            },
+        };
+        Ok(writer)
+    }
+
     /// Returns the ID that [`Blobs::delete`] needs to remove the parts if this process dies.
     #[must_use]
     pub fn multipart_id(&self) -> Option<&str> {
         match &self.target {
             Target::Multipart { id, .. } => Some(id),
-            Target::Whole | Target::Staged(_) => None,
+            Target::Staged { temporary, .. } => temporary.as_ref().map(|(_, id)| id.as_str()),
+            Target::Whole => None,
         }
     }
 
@@ -122,7 +148,7 @@ impl Writer<'_> {
         let payload: PutPayload = self.part.drain(..).collect();
         match &mut self.target {
             Target::Whole => drop(self.blobs.store().put(&self.path, payload).await?),
-            Target::Staged(upload) => upload.put_part(payload).await?,
+            Target::Staged { upload, .. } => upload.put_part(payload).await?,
             Target::Multipart { s3, id, parts } => {
                 let part = s3.put_part(&self.path, id, parts.len(), payload).await?;
                 parts.push(part);
@@ -142,7 +168,12 @@ impl Writer<'_> {
         self.put_part().await?;
         match &mut self.target {
             Target::Whole => {}
-            Target::Staged(upload) => drop(upload.complete().await?),
+            Target::Staged { upload, temporary } => {
+                upload.complete().await?;
+                if let Some((path, _)) = temporary {
+                    self.blobs.store().rename(path, &self.path).await?;
+                }
+            }
             Target::Multipart { s3, id, parts } => {
                 s3.complete_multipart(&self.path, id, std::mem::take(parts))
                     .await?;
@@ -155,7 +186,7 @@ impl Writer<'_> {
     pub async fn abort(self) {
         let aborted = match self.target {
             Target::Whole => Ok(()),
-            Target::Staged(mut upload) => upload.abort().await,
+            Target::Staged { mut upload, .. } => upload.abort().await,
             Target::Multipart { s3, id, .. } => s3.abort_multipart(&self.path, &id).await,
         };
         if let Err(error) = aborted {

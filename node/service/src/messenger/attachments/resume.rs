@@ -1,0 +1,32 @@
+//! Authorises the requests of a resumable upload.
+
+use super::Grant;
+use crate::attachments::{Continuation, Progress, UploadBody};
+use crate::error::{AttachmentError, Error};
+use crate::service::Service;
+use tim_core::feature::Feature;
+use tim_node_runtime::clock;
+
+impl Service {
+    /// Adds to an upload, or returns its offset. Once an upload has begun, it outlasts its ticket's expiry.
+    #[crate::boxed]
+    pub async fn resume_upload(
+        &self,
+        ticket: &str,
+        request: Continuation,
+        body: &mut UploadBody,
+    ) -> Result<Progress, Error> {
+        let ticket = self.decode(ticket)?;
+        self.require_feature(Feature::ResumableUploads)?;
+        Box::pin(self.require_access(&ticket)).await?;
+        let Grant::Upload(id) = ticket.grant else {
+            return Err(AttachmentError::InvalidPath.into());
+        };
+        let may_begin = ticket.expires_ms >= clock::wall_ms();
+        Box::pin(
+            self.attachments
+                .resume((&ticket.account, id), may_begin, request, body),
+        )
+        .await
+    }
+}
