@@ -3,13 +3,17 @@
 import { TimError } from "./errors.ts";
 
 const NAME_BYTES_MAX = 255;
+/** Attempts in a row without progress. Their pauses add up to a minute, which outlasts a node's restart. */
+const ATTEMPTS_MAX = 10;
+const BACKOFF_MAX_MS = 16_000;
+const TUS = { "Tus-Resumable": "1.0.0" };
 
 export interface UploadOptions {
   /** Default: the name of a `File`, or else `file`. A name of more than 255 bytes is shortened before its extension. */
   name?: string;
   /** Default: the type of a `Blob`, or else `application/octet-stream`. */
   mediaType?: string;
-  /** Reports the bytes handed to the network. */
+  /** Reports the bytes handed to the network. The number can fall when an upload resumes. */
   onProgress?: (sent: number, total: number) => void;
   signal?: AbortSignal;
 }
@@ -30,24 +34,71 @@ export function shortenName(name: string): string {
   return stem.slice(0, read) + extension;
 }
 
-/** Uploads the content. After a failure, it releases the reserved quota. */
-export async function put(url: string, blob: Blob, options: UploadOptions, stallMs: number): Promise<void> {
-  try {
-    await transfer(options.signal, stallMs, async (signal, progressed) => {
-      const onSent = (sent: number) => {
-        progressed();
-        options.onProgress?.(sent, blob.size);
-      };
-      const send = typeof XMLHttpRequest === "undefined" ? putWithFetch : putWithXhr;
-      const { status, text } = await send(url, blob, signal, onSent);
-      if (status < 200 || status > 299) throw httpError(status, text);
-    });
-  } catch (error) {
-    // If this fails too, the reservation expires.
-    fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => {});
-    throw error;
+/**
+ * Uploads the content. With `currentUrl`, its URL on the node that the client is connected to, it uses tus 1.0 and resumes
+ * after failures. If it gives up, it releases the reserved quota.
+ */
+export async function put(
+  url: string,
+  blob: Blob,
+  options: UploadOptions,
+  stallMs: number,
+  currentUrl?: () => string,
+): Promise<void> {
+  let [target, offset, failures, isRetry] = [url, 0, 0, false];
+  const attempt = async (signal: AbortSignal, progressed: () => void) => {
+    if (isRetry) {
+      const found = await queryOffset(target, signal);
+      if (found > offset) failures = 0;
+      offset = found;
+    }
+    const onSent = (sent: number) => {
+      progressed();
+      options.onProgress?.(offset + sent, blob.size);
+    };
+    const headers = { ...TUS, "Upload-Offset": `${offset}`, "Content-Type": "application/offset+octet-stream" };
+    const head = currentUrl ? { method: "PATCH", headers } : { method: "PUT", headers: {} };
+    const send = typeof XMLHttpRequest === "undefined" ? sendWithFetch : sendWithXhr;
+    const { status, text } = await send(target, head, blob.slice(offset), signal, onSent);
+    if (status < 200 || status > 299) throw httpError(status, text);
+  };
+  for (; ; isRetry = true) {
+    try {
+      return await transfer(options.signal, stallMs, attempt);
+    } catch (error) {
+      const status = (error as TimError | undefined)?.status ?? 500;
+      // Another URL may belong to another data centre, which does not know the upload.
+      const isFinal = target === url && status < 500 && ![408, 409, 429].includes(status);
+      if (!currentUrl || options.signal?.aborted || isFinal || ++failures === ATTEMPTS_MAX) {
+        // If this fails too, the reservation expires.
+        fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => {});
+        throw error;
+      }
+      await pause(Math.min(125 << failures, BACKOFF_MAX_MS), options.signal);
+      target = target === url ? currentUrl() : url;
+    }
   }
 }
+
+async function queryOffset(url: string, signal: AbortSignal): Promise<number> {
+  const response = await fetch(url, { method: "HEAD", headers: TUS, signal, redirect: "error" });
+  if (!response.ok) throw httpError(response.status, "");
+  const offset = response.headers.get("Upload-Offset") ?? "";
+  if (!/^\d+$/.test(offset)) throw new Error("the response has no Upload-Offset");
+  return Number(offset);
+}
+
+/** Ends early if the signal aborts. */
+const pause = (ms: number, signal?: AbortSignal) =>
+  new Promise<void>((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    signal?.addEventListener("abort", end);
+  });
 
 /** Returns the offsets of a range within a file of `size` bytes. */
 export function rangeOf({ start = 0, end }: DownloadOptions, size: number): [start: number, end: number] {
@@ -114,26 +165,28 @@ async function transfer<Result>(
   }
 }
 
-type Put = (
+type Send = (
   url: string,
+  head: { method: string; headers: Record<string, string> },
   blob: Blob,
   signal: AbortSignal,
   onSent: (sent: number) => void,
 ) => Promise<{ status: number; text: string }>;
 
 /** Browsers report upload progress only through XMLHttpRequest. */
-const putWithXhr: Put = (url, blob, signal, onSent) =>
+const sendWithXhr: Send = (url, { method, headers }, blob, signal, onSent) =>
   new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.upload.onprogress = ({ loaded }) => onSent(loaded);
     request.onload = () => resolve({ status: request.status, text: request.responseText });
     request.onerror = request.onabort = () => reject(new Error("network error"));
     signal.addEventListener("abort", () => request.abort());
-    request.open("PUT", url);
+    request.open(method, url);
+    for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
     request.send(blob);
   });
 
-const putWithFetch: Put = async (url, blob, signal, onSent) => {
+const sendWithFetch: Send = async (url, head, blob, signal, onSent) => {
   let sent = 0;
   const counter = new TransformStream<Uint8Array, Uint8Array>({
     transform(chunk, output) {
@@ -142,7 +195,7 @@ const putWithFetch: Put = async (url, blob, signal, onSent) => {
       onSent(sent);
     },
   });
-  const init = { method: "PUT", body: blob.stream().pipeThrough(counter), duplex: "half", signal };
+  const init = { ...head, body: blob.stream().pipeThrough(counter), duplex: "half", signal };
   const response = await fetch(url, { ...init, redirect: "error" });
   return { status: response.status, text: await response.text() };
 };

@@ -11,7 +11,7 @@ use futures::SinkExt as _;
 use futures::channel::mpsc;
 use http_body_util::{BodyExt as _, Empty, Limited, StreamBody};
 use hyper::body::{Body, Frame, Incoming};
-use hyper::header::{CONTENT_LENGTH, RANGE};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, RANGE};
 use hyper::http::request::Builder;
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -27,6 +27,13 @@ const CHUNK_BYTES: u64 = 64 << 10;
 const NAME_BYTES_MAX: usize = 255;
 const EXTENSION_CHARACTERS_MAX: usize = 16;
 const ERROR_BYTES_MAX: usize = 8 << 10;
+/// The size of a resumable upload's requests. A reader cannot rewind, so this much is kept until the server has confirmed it.
+const PIECE_BYTES: u64 = 4 << 20;
+/// Attempts in a row without progress. Their pauses add up to a minute, which outlasts a node's restart.
+const ATTEMPTS_MAX: u32 = 10;
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(16);
+const UPLOAD_OFFSET: &str = "upload-offset";
 
 /// A failed upload or download.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +61,16 @@ pub enum TransferError {
     Io(#[from] io::Error),
 }
 
+impl TransferError {
+    fn may_resume(&self) -> bool {
+        match self {
+            Self::Connect(_) | Self::Interrupted(_) => true,
+            Self::Rejected { status, .. } => matches!(status, 408 | 409 | 429 | 500..),
+            Self::Request(_) | Self::Io(_) => false,
+        }
+    }
+}
+
 fn interrupted(cause: impl Display) -> TransferError {
     TransferError::Interrupted(cause.to_string())
 }
@@ -65,6 +82,9 @@ fn stalled(limit: Duration) -> TransferError {
 impl Client {
     /// Uploads the first `size` bytes of `content`, for one message in this conversation. Pass the result to
     /// [`Self::send_attachment`]. A name of more than 255 bytes is shortened before its extension.
+    ///
+    /// After a failure, the upload resumes at the node that the client is then connected to. It gives up after 10 attempts
+    /// without progress, or at once if the server cannot resume uploads.
     ///
     /// # Errors
     /// See [`TransferError`]. A failed upload uses no quota.
@@ -83,7 +103,13 @@ impl Client {
             ..chat.request(op::UPLOAD)
         };
         let (attachment, endpoint) = self.access(request).await?;
-        if let Err(error) = Box::pin(endpoint.put(size, content)).await {
+        let sent = match attachment.resumable {
+            Some(true) => Box::pin(self.send_pieces(&endpoint, size, content)).await,
+            _ => Box::pin(endpoint.stream(endpoint.request(Method::PUT), size, content))
+                .await
+                .map(drop),
+        };
+        if let Err(error) = sent {
             // If this fails too, the reservation expires.
             let _ = Box::pin(endpoint.fetch(endpoint.request(Method::DELETE))).await;
             return Err(error);
@@ -101,7 +127,7 @@ impl Client {
         mid: i64,
     ) -> Result<(TimAttachment, String), TransferError> {
         let (attachment, endpoint) = self.access(download_request(chat, mid)).await?;
-        Ok((attachment, endpoint.address.origin() + &endpoint.path))
+        Ok((attachment, endpoint.address.origin() + &endpoint.full_path()))
     }
 
     /// Writes a byte range of the attachment of the message `mid` to `output`. Pass `..` for all of it. The range is
@@ -125,12 +151,55 @@ impl Client {
         Ok(attachment)
     }
 
+    async fn send_pieces<'a>(
+        &'a self,
+        first: &Endpoint<'a>,
+        size: u64,
+        mut content: impl AsyncRead + Unpin,
+    ) -> Result<(), TransferError> {
+        let (mut endpoint, mut start, host) = (first.clone(), 0, self.host());
+        loop {
+            let piece = read_piece(&mut content, (size - start).min(PIECE_BYTES), size).await?;
+            let (mut offset, mut failures) = (start, 0);
+            let mut sent = endpoint.patch(start, &piece).await;
+            while let Err(error) = sent {
+                let is_first = std::ptr::eq(endpoint.address, first.address);
+                failures += 1;
+                // Another address may belong to another data centre, which does not know the upload.
+                if failures == ATTEMPTS_MAX || (is_first && !error.may_resume()) {
+                    return Err(error);
+                }
+                sleep((BACKOFF_MIN * (1 << (failures - 1))).min(BACKOFF_MAX)).await;
+                let current = self.address().filter(|_| is_first && self.host() == host);
+                (endpoint.server, endpoint.address) = current.unwrap_or((first.server, first.address));
+                sent = match endpoint.offset().await {
+                    Ok(found) => {
+                        let rest = found
+                            .checked_sub(start)
+                            .and_then(|kept| piece.get(kept as usize..));
+                        let rest =
+                            rest.ok_or_else(|| interrupted("the server has lost confirmed content"))?;
+                        if found > offset {
+                            (offset, failures) = (found, 0);
+                        }
+                        endpoint.patch(found, rest).await
+                    }
+                    Err(error) => Err(error),
+                };
+            }
+            start += piece.len() as u64;
+            if start == size {
+                return Ok(());
+            }
+        }
+    }
+
     async fn access(&self, request: TimRequest) -> Result<(TimAttachment, Endpoint<'_>), TransferError> {
         let attachment = self.call(request).await?.attachment;
         let attachment = attachment.ok_or_else(|| interrupted("the response has no attachment"))?;
         // The path is valid only in the data centre that issued it.
         let (server, address) = self.address().ok_or(RequestError::Disconnected)?;
-        let path = format!("{}/{}", address.prefix(), attachment.path.trim_start_matches('/'));
+        let path = attachment.path.clone();
         Ok((
             attachment,
             Endpoint {
@@ -148,6 +217,22 @@ pub(crate) fn shorten_name(name: &str) -> String {
     let (stem, extension) = name.split_at(name.rfind('.').filter(is_extension).unwrap_or(name.len()));
     let kept = stem.floor_char_boundary(NAME_BYTES_MAX - extension.len());
     [&stem[..kept], extension].concat()
+}
+
+/// Reads the next `length` bytes of a file of `size` bytes.
+async fn read_piece(content: impl AsyncRead + Unpin, length: u64, size: u64) -> io::Result<Vec<u8>> {
+    let mut piece = Vec::with_capacity(length as usize);
+    if (content.take(length).read_to_end(&mut piece).await? as u64) < length {
+        let text = format!("the content is shorter than the declared {size} bytes");
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
+    }
+    Ok(piece)
+}
+
+fn upload_offset(response: &Response<Incoming>) -> Result<u64, TransferError> {
+    let offset = response.headers().get(UPLOAD_OFFSET);
+    let offset = offset.and_then(|value| value.to_str().ok()?.parse().ok());
+    offset.ok_or_else(|| interrupted("the response has no Upload-Offset"))
 }
 
 fn download_request(chat: &Chat, mid: i64) -> TimRequest {
@@ -172,9 +257,11 @@ fn within(range: &impl RangeBounds<u64>, size: u64) -> Range<u64> {
 }
 
 /// The signed path of one attachment.
+#[derive(Clone)]
 struct Endpoint<'a> {
     server: &'a Server,
     address: &'a Address,
+    /// Without the address's prefix.
     path: String,
 }
 
@@ -182,25 +269,51 @@ struct Endpoint<'a> {
 type Exchange = (Response<Incoming>, JoinSet<hyper::Result<()>>);
 
 impl Endpoint<'_> {
-    fn request(&self, method: Method) -> Builder {
-        http::builder(self.server, self.address, method, &self.path)
+    fn full_path(&self) -> String {
+        format!("{}/{}", self.address.prefix(), self.path.trim_start_matches('/'))
     }
 
-    async fn put(&self, size: u64, mut content: impl AsyncRead + Unpin) -> Result<(), TransferError> {
+    fn request(&self, method: Method) -> Builder {
+        http::builder(self.server, self.address, method, &self.full_path())
+    }
+
+    fn tus_request(&self, method: Method) -> Builder {
+        self.request(method).header("tus-resumable", "1.0.0")
+    }
+
+    /// Returns how much of an upload the server has.
+    async fn offset(&self) -> Result<u64, TransferError> {
+        upload_offset(&Box::pin(self.fetch(self.tus_request(Method::HEAD))).await?.0)
+    }
+
+    async fn patch(&self, offset: u64, content: &[u8]) -> Result<(), TransferError> {
+        let (request, length) = (self.tus_request(Method::PATCH), content.len() as u64);
+        let request = request
+            .header(CONTENT_TYPE, "application/offset+octet-stream")
+            .header(UPLOAD_OFFSET, offset);
+        let (response, _) = Box::pin(self.stream(request, length, content)).await?;
+        match upload_offset(&response)? == offset + length {
+            true => Ok(()),
+            false => Err(interrupted("the server kept only a part of the request")),
+        }
+    }
+
+    /// Sends a request with a body of `size` bytes.
+    async fn stream(
+        &self,
+        request: Builder,
+        size: u64,
+        mut content: impl AsyncRead + Unpin,
+    ) -> Result<Exchange, TransferError> {
         let limit = self.server.answer_timeout;
         let (mut chunks, body) = mpsc::channel::<Result<Frame<Bytes>, Infallible>>(1);
-        let request = self.request(Method::PUT).header(CONTENT_LENGTH, size);
+        let request = request.header(CONTENT_LENGTH, size);
         // Ends only with an error. Otherwise the response ends the upload.
         let feed = async {
             let mut remaining = size;
             while remaining > 0 {
-                let mut chunk = Vec::new();
                 let length = remaining.min(CHUNK_BYTES);
-                let read = (&mut content).take(length).read_to_end(&mut chunk).await?;
-                if (read as u64) < length {
-                    let text = format!("the content is shorter than the declared {size} bytes");
-                    return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
-                }
+                let chunk = read_piece(&mut content, length, size).await?;
                 remaining -= length;
                 let sent = timeout(limit, chunks.send(Ok(Frame::data(chunk.into())))).await;
                 if sent.map_err(|_| stalled(limit))?.is_err() {
@@ -212,7 +325,7 @@ impl Endpoint<'_> {
             Err(stalled(limit))
         };
         tokio::select! {
-            response = self.send(request, StreamBody::new(body)) => response.map(drop),
+            response = self.send(request, StreamBody::new(body)) => response,
             failure = feed => failure,
         }
     }

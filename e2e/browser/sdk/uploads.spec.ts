@@ -1,0 +1,52 @@
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { Client } from "../../../node/sdk/src/index.ts";
+import { expect } from "../support/fixtures.ts";
+import { befriend, memoryStore, NodeWebSocket, test } from "./steps.ts";
+
+const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 4\n";
+test.use({ clusterOptions: { config, attachments: true } });
+
+/** Forwards connections, and breaks each one after `limit` bytes from its client. */
+async function unreliableProxy(port: number, limit: number) {
+  const seen = { breaks: 0 };
+  const server = createServer((client) => {
+    const node = connect(port, "127.0.0.1");
+    let left = limit;
+    client.on("data", (data: Buffer) => {
+      node.write(data.subarray(0, left));
+      left -= data.length;
+      if (left > 0) return;
+      seen.breaks++;
+      client.destroy();
+    });
+    client.on("close", () => node.end()).on("error", () => {});
+    node.on("error", () => client.destroy()).pipe(client);
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  return { seen, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/tim` };
+}
+
+test("an encrypted upload resumes after broken connections", async ({ logIn }) => {
+  const bob = await logIn("bob", undefined, { device: { id: "phone" }, encryption: memoryStore() });
+  const { seen, url } = await unreliableProxy(Number(new URL(bob.url).port), 300_000);
+  await (await logIn("alice")).close();
+  const alice = new Client({
+    url,
+    credentials: { name: "alice", password: "secret" },
+    device: { id: "laptop" },
+    encryption: memoryStore(),
+    WebSocket: NodeWebSocket,
+  });
+  await alice.connect();
+  await befriend(alice, bob);
+  for (const { encryption } of [alice, bob]) await encryption.create(await encryption.generateRecoveryKey(), "test");
+  const [toBob, content] = [{ account: bob.account }, randomBytes(800_000)];
+  await alice.encryption.enable(toBob);
+
+  const { mid } = await alice.send(toBob, { attachment: await alice.upload(toBob, content) });
+  expect(seen.breaks).toBeGreaterThanOrEqual(2);
+  expect(content.equals(await bob.download({ account: alice.account }, mid))).toBe(true);
+  await alice.close();
+});
