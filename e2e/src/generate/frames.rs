@@ -2,6 +2,9 @@
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
+use tim_client::wire::extension::mailbox::{
+    TimMailbox, TimMailboxEntry, TimMailboxInfo, TimMailboxRequest, TimMailboxTokens,
+};
 use tim_client::wire::extension::{
     self, TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimReaction,
     TimReceipt, TimRequest, TimResponse,
@@ -225,7 +228,7 @@ fn described(command: Command) -> &'static str {
 }
 
 /// Names, what they are for, and their fields, the most used first.
-const STRUCTS: [(&str, &str, &[Field]); 22] = [
+const STRUCTS: [(&str, &str, &[Field]); 27] = [
     (
         "TimAuth",
         "Credentials for registration or login: a name and password, or a token.",
@@ -319,6 +322,27 @@ const STRUCTS: [(&str, &str, &[Field]); 22] = [
         "TimEvent",
         "A notification that is neither stored nor confirmed.",
         TimEvent::FIELDS,
+    ),
+    (
+        "TimMailboxRequest",
+        "The arguments of a [mailbox](mailboxes.md) operation.",
+        TimMailboxRequest::FIELDS,
+    ),
+    ("TimMailbox", "A page of a mailbox.", TimMailbox::FIELDS),
+    (
+        "TimMailboxEntry",
+        "One entry of a mailbox.",
+        TimMailboxEntry::FIELDS,
+    ),
+    (
+        "TimMailboxInfo",
+        "What a connection needs to use mailboxes.",
+        TimMailboxInfo::FIELDS,
+    ),
+    (
+        "TimMailboxTokens",
+        "Blind tokens, each of which allows the creation of one mailbox.",
+        TimMailboxTokens::FIELDS,
     ),
 ];
 

@@ -4,6 +4,7 @@
 //! command only in response to a request, or after it has set [`login::EXTENSIONS`].
 
 mod encryption;
+pub mod mailbox;
 mod network;
 mod request;
 mod response;

@@ -26,6 +26,12 @@ wire_struct! {
         optional 8 "conversations" conversations: i32,
         /// How many of them have been transferred.
         optional 9 "copied" copied: i32,
+        /// The number of the address's attachments on this host, if it has another host.
+        optional 10 "files" files: i32,
+        /// How many of them the other host has.
+        optional 11 "filesCopied" files_copied: i32,
+        /// Why the others cannot be copied: an error code, the cause and the remedy.
+        optional 12 "filesObstacle" files_obstacle: String,
     }
 }
 

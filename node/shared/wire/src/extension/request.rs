@@ -5,6 +5,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use super::mailbox::TimMailboxRequest;
 use super::{TimKeyBox, TimSessionName};
 use crate::wire_struct::wire_struct;
 
@@ -96,6 +97,10 @@ wire_struct! {
         optional 41 "extend" extend: BTreeMap<String, String>,
         /// `findAccount`: the account's domain, if it has one.
         optional 42 "domain" domain: String,
+        /// The arguments of a mailbox operation.
+        optional 43 "mailbox" mailbox: TimMailboxRequest,
+        /// `conversations`: whether hidden conversations are listed too.
+        optional 44 "includeHidden" include_hidden: bool,
     }
 }
 
@@ -194,6 +199,20 @@ pub mod op {
     pub const APPEND_MESSAGE: &str = "appendMessage";
     /// Stores the streamed message `messageId`, and returns its `mid`.
     pub const FINISH_MESSAGE: &str = "finishMessage";
+    /// Returns `mailboxTokens` for the `blinded` IDs. The only mailbox operation that needs a login.
+    pub const MAILBOX_TOKENS: &str = "mailboxTokens";
+    /// Returns `mailboxInfo`, and dedicates a connection without a login to mailboxes.
+    pub const MAILBOX_INFO: &str = "mailboxInfo";
+    /// Creates a mailbox with a `token`.
+    pub const CREATE_MAILBOX: &str = "createMailbox";
+    /// Appends `data` to a mailbox.
+    pub const PUT: &str = "put";
+    /// Returns the `mailbox` with its entries after `position`.
+    pub const FETCH: &str = "fetch";
+    /// Deletes a mailbox's entries up to `position`.
+    pub const TRIM: &str = "trim";
+    /// Deletes a mailbox, which is final.
+    pub const DELETE_MAILBOX: &str = "deleteMailbox";
 }
 
 /// Omits every field that names an account or holds users' text.

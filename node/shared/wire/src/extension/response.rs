@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::mailbox::{TimMailbox, TimMailboxInfo, TimMailboxTokens};
 use super::{TimGrant, TimKeyRecord, TimNetwork};
 use crate::wire_struct::wire_struct;
 use crate::{TimError, TimMessage};
@@ -62,6 +63,12 @@ wire_struct! {
         optional 25 "expiresAt" expires_at: i64,
         /// `finishMessage`: the stored message.
         optional 26 "mid" mid: i64,
+        /// `fetch` and the event `mailbox`: the page.
+        optional 27 "mailbox" mailbox: TimMailbox,
+        /// `mailboxInfo`: the nonce and the limits.
+        optional 28 "mailboxInfo" mailbox_info: TimMailboxInfo,
+        /// `mailboxTokens`: the tokens.
+        optional 29 "mailboxTokens" mailbox_tokens: TimMailboxTokens,
     }
 }
 
@@ -194,6 +201,8 @@ wire_struct! {
         required 5 "path" path: String,
         /// When the path expires, in Unix nanoseconds.
         required 6 "expiresAt" expires_at: i64,
+        /// Set for an upload whose path accepts `HEAD` and `PATCH` as in tus 1.0.
+        optional 7 "resumable" resumable: bool,
     }
 }
 
@@ -240,7 +249,7 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent {
-        /// `changed`, `read`, `typing`, `piece`, `discarded`, `pins` or `profile`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `pins`, `profile` or `mailbox`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
@@ -276,4 +285,6 @@ pub mod event {
     pub const PINS: &str = "pins";
     /// An account has changed its profile.
     pub const PROFILE: &str = "profile";
+    /// A subscribed mailbox has new entries or is gone.
+    pub const MAILBOX: &str = "mailbox";
 }
