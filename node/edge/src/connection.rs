@@ -19,6 +19,7 @@ use crate::receipt;
 use crate::session::Live;
 use crate::unread::Unread;
 use bytes::Bytes;
+use commands::mailbox::{self, MailboxUse};
 use frames::Begun;
 pub(super) use frames::LOGIN_FRAME_BYTES_MAX;
 use futures::future::BoxFuture;
@@ -100,6 +101,8 @@ pub(crate) struct Connection {
     asking: Asking,
     /// The streamed messages that this client writes.
     writers: Option<Box<commands::Writers>>,
+    /// Set by `mailboxInfo`, in place of a login.
+    mailboxes: Option<Box<MailboxUse>>,
 }
 
 /// A client that shall come back later.
@@ -121,6 +124,8 @@ enum Wake {
     Done(Continuation),
     /// A streamed message has its outcome.
     Finished(Continuation),
+    /// Mailboxes have queued frames.
+    Queued,
     Unreadable(CloseReason),
     /// A stranger has sent more than a login takes.
     Exhausted,
@@ -164,6 +169,7 @@ impl Connection {
             arriving: None,
             asking: Asking::default(),
             writers: None,
+            mailboxes: None,
             unread: Unread::default(),
             edge,
         }
@@ -178,6 +184,7 @@ impl Connection {
                 Wake::Inputs(inputs) => self.inputs(inputs),
                 Wake::Done(continuation) => self.done(continuation),
                 Wake::Finished(respond) => respond(&mut self),
+                Wake::Queued => {}
                 Wake::Yields => self.out.close(CloseReason::Yields),
                 Wake::Unreadable(reason) => self.unreadable(reason),
                 Wake::Exhausted => self.exhausted(),
@@ -296,6 +303,15 @@ impl Connection {
         self.flow.lift();
     }
 
+    /// From now on it counts against the limits of mailboxes, and is not evicted for a login.
+    fn use_mailboxes(&mut self, mailboxes: MailboxUse) {
+        self.unauthenticated = None;
+        let frame_bytes_max = self.edge.runtime.config.limits.frame_bytes_max as usize;
+        self.flow
+            .begin_frames(frame_bytes_max, mailbox::FRAME_BYTES_MAX as usize);
+        self.mailboxes = Some(Box::new(mailboxes));
+    }
+
     /// Ends the connection after a pause, in which nothing more is read, and says why in the close frame.
     pub(crate) fn turn_away(&mut self, mut why: String) {
         why.truncate(why.floor_char_boundary(CLOSE_TEXT_BYTES_MAX));
@@ -346,6 +362,9 @@ impl Connection {
             && let Poll::Ready(respond) = writers.poll_finished(context)
         {
             return Poll::Ready(Wake::Finished(respond));
+        }
+        if self.mailboxes.is_some() && mailbox::poll(self, context).is_ready() {
+            return Poll::Ready(Wake::Queued);
         }
         if self.asking.poll_yields(context).is_ready() && self.out.closing().is_none() {
             return Poll::Ready(Wake::Yields);
@@ -433,7 +452,8 @@ impl Connection {
         let most = self.edge.runtime.config.limits.submissions_per_session_max as usize;
         let full = self.live.as_ref().is_some_and(|live| live.pending.is_full(most));
         let ends = self.out.closing().is_some() || self.turned_away.is_some();
-        full || ends || self.out.is_behind() || !self.operations.is_empty()
+        let holds = self.mailboxes.as_deref().is_some_and(MailboxUse::is_busy);
+        full || ends || holds || self.out.is_behind() || !self.operations.is_empty()
     }
 
     /// Writes what waits, as far as the socket takes it.
@@ -499,6 +519,7 @@ impl Connection {
         let deadline = match (&self.live, &self.turned_away) {
             (Some(live), _) => live.deadline(&self.edge),
             (None, Some(turned_away)) => turned_away.closes_at,
+            (None, None) if self.mailboxes.is_some() => MailboxUse::deadline(now),
             (None, None) => self
                 .opened
                 .plus_ms(self.edge.runtime.config.sessions.login_timeout_millis),
@@ -528,6 +549,7 @@ impl Connection {
         }
         self.grant = None;
         self.writers = None;
+        self.mailboxes = None;
         if let Some(live) = self.live.take() {
             tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
             live.save(&self.edge, &self.mailbox);

@@ -60,6 +60,8 @@ mod hosting_task;
 mod inbox;
 #[path = "suite/level.rs"]
 mod level;
+#[path = "suite/mailbox.rs"]
+mod mailbox;
 #[path = "suite/member_state.rs"]
 mod member_state;
 #[path = "suite/message_index.rs"]

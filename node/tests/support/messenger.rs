@@ -54,13 +54,19 @@ impl Raw {
 
     /// Sends a request under a new ID and returns its response, which may be an error.
     pub async fn try_call(&mut self, request: TimRequest) -> TimResponse {
+        let id = self.send_request(request).await;
+        self.response_where(|response| response.id == Some(id)).await
+    }
+
+    /// Sends a request under a new ID, and returns the ID.
+    pub async fn send_request(&mut self, request: TimRequest) -> i64 {
         static NEXT_ID: AtomicI64 = AtomicI64::new(1);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let encoding_bit = empty_client_frame(Command::Ping, self.encoding)[0] ^ Command::Ping.number();
         let payload = TimRequest { id, ..request }.encode_payload(self.encoding);
         let frame = [&[extension::COMMAND | encoding_bit], &payload[..]].concat();
         self.send(Bytes::from(frame)).await;
-        self.response_where(|response| response.id == Some(id)).await
+        id
     }
 
     /// Sends a request that must succeed.
@@ -82,7 +88,8 @@ impl Raw {
         self.event_where(|event| event.kind == kind).await
     }
 
-    async fn response_where(&mut self, fits: impl Fn(&TimResponse) -> bool) -> TimResponse {
+    /// Returns the next response or event that fits. Others stay queued.
+    pub async fn response_where(&mut self, fits: impl Fn(&TimResponse) -> bool) -> TimResponse {
         let encoding = self.encoding;
         let decode = |frame: &ServerFrame| TimResponse::decode_payload(&frame.payload, encoding).unwrap();
         let frame = self.frame_where(|frame| frame.number == extension::COMMAND && fits(&decode(frame)));

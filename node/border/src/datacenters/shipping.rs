@@ -1,11 +1,11 @@
-//! The border gateway: for each database and peer, one node ships the owed events, cursors and member states.
+//! The border gateway: for each database and peer, one node ships the owed events, cursors, member states and mailboxes.
 
 mod outbound;
 mod traces;
 
 pub(super) use outbound::send_one;
 
-use super::states;
+use super::{mailboxes, states};
 use crate::Border;
 use crate::shared::driver::{self, age, resume_panic};
 use parking_lot::Mutex;
@@ -120,6 +120,7 @@ impl Gateway {
             Box::pin(self.ship_events()),
             Box::pin(ship(states::Kind::Cursors)),
             Box::pin(ship(states::Kind::MemberStates)),
+            Box::pin(mailboxes::ship(&self.border, &self.peer, &self.database)),
             Box::pin(self.report_backlog()),
             Box::pin(self.purge()),
         );

@@ -14,6 +14,7 @@ use tim_proto::peer::v1::directory_client::DirectoryClient;
 use tim_proto::peer::v1::exchange_client::ExchangeClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
+use tim_proto::peer::v1::mailboxes_client::MailboxesClient;
 use tim_proto::peer::v1::overview_client::OverviewClient;
 use tim_proto::peer::v1::passwords_client::PasswordsClient;
 use tim_proto::peer::v1::presence_client::PresenceClient;
@@ -124,6 +125,11 @@ impl Link {
     /// Calls to the node that runs the federation's directory.
     pub fn directory(&self) -> DirectoryClient<Channel> {
         DirectoryClient::new(self.channel.clone())
+    }
+
+    /// Announcements of changed mailboxes.
+    pub fn mailboxes(&self) -> MailboxesClient<Channel> {
+        MailboxesClient::new(self.channel.clone())
     }
 
     /// Calls for the cluster overview.

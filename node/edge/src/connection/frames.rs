@@ -141,6 +141,13 @@ impl Connection {
 
     /// Who has not logged in sends a frame that no login is as large as.
     pub(super) fn exhausted(&mut self) {
+        if self.mailboxes.is_some() {
+            self.too_large(Limit {
+                key: "the frame limit of mailbox connections",
+                value: commands::mailbox::FRAME_BYTES_MAX,
+            });
+            return self.out.close(CloseReason::TooLarge);
+        }
         self.too_large(Limit {
             key: LOGIN_FRAME_BYTES_MAX,
             value: self.edge.runtime.config.limits.login_frame_bytes_max,

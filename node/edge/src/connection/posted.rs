@@ -31,6 +31,10 @@ impl Connection {
         if inputs.iter().any(|input| matches!(input, Input::Close(_))) {
             self.out.close(CloseReason::Restart);
         }
+        if self.mailboxes.is_some() {
+            self.give_up_unfinished();
+            return commands::mailbox::check(self);
+        }
         let now = clock::now();
         if let Some(turned_away) = &self.turned_away {
             if now >= turned_away.closes_at {

@@ -10,16 +10,16 @@ use super::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tim;
+use crate::{mailboxes, tim};
 use tim_core::id::{Mid, RoomId};
 use tim_store::push::DeviceId;
 use tim_wire::IdScheme;
-use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimAttachment, TimRequest, TimResponse, op};
 
 /// The page size of a request without a `limit`.
 const LIMIT_DEFAULT: u32 = 50;
 
-const OPS: [&str; 46] = [
+const OPS: [&str; 53] = [
     op::INFO,
     op::CONVERSATIONS,
     op::HISTORY,
@@ -66,6 +66,13 @@ const OPS: [&str; 46] = [
     op::START_MESSAGE,
     op::APPEND_MESSAGE,
     op::FINISH_MESSAGE,
+    op::MAILBOX_TOKENS,
+    op::MAILBOX_INFO,
+    op::CREATE_MAILBOX,
+    op::PUT,
+    op::FETCH,
+    op::TRIM,
+    op::DELETE_MAILBOX,
 ];
 
 /// Returns the name of an operation for telemetry, which must not hold a client's own text.
@@ -91,7 +98,8 @@ impl Service {
                 (response.limits, response.push) = (Some(self.limits(principal).await?), self.push.info())
             }
             op::CONVERSATIONS => {
-                let page = self.conversations(principal, token, limit(&request)?, bytes_max);
+                let with_hidden = request.include_hidden == Some(true);
+                let page = self.conversations(principal, token, limit(&request)?, bytes_max, with_hidden);
                 response = page.await?;
             }
             op::HISTORY | op::SEARCH | op::HIDE | op::CLEAR_HISTORY => {
@@ -122,12 +130,7 @@ impl Service {
             op::FIND_ACCOUNT | op::DEVICE_CREDENTIAL | op::COPY_ATTACHMENT => {
                 response = Box::pin(self.account_request(principal, &request)).await?;
             }
-            op::UPLOAD => {
-                let (chat, name) = (chat()?, required(request.name.as_deref(), "name")?);
-                let media_type = request.media_type.as_deref().unwrap_or_default();
-                let upload = self.begin_upload(principal, &chat, name, media_type, size(&request)?);
-                response.attachment = Some(upload.await?);
-            }
+            op::UPLOAD => response.attachment = Some(self.upload_request(principal, &request).await?),
             op::DOWNLOAD => {
                 response.attachment = Some(self.download(principal, &chat()?, mid(&request)?).await?);
             }
@@ -140,10 +143,33 @@ impl Service {
             op::NETWORK | op::FIND_ADDRESS | op::JOIN_NETWORK | op::LEAVE_NETWORK | op::ADDRESS_TOKEN => {
                 response = Box::pin(self.network_request(principal, &request)).await?;
             }
+            op::MAILBOX_TOKENS => {
+                let tokens = self
+                    .mailboxes
+                    .issue_tokens(&principal.account, request.mailbox.as_ref());
+                response.mailbox_tokens = Some(tokens.await?);
+            }
+            op::MAILBOX_INFO | op::CREATE_MAILBOX | op::PUT | op::FETCH | op::TRIM | op::DELETE_MAILBOX => {
+                return Err(mailboxes::logged_in());
+            }
             _ => response = Box::pin(self.key_request(principal, &request, bytes_max)).await?,
         }
         response.id = Some(request.id);
         Ok(response)
+    }
+
+    async fn upload_request(
+        &self,
+        principal: &Principal,
+        request: &TimRequest,
+    ) -> Result<TimAttachment, Error> {
+        let (chat, name) = (
+            chat(&self.runtime.ids, request)?,
+            required(request.name.as_deref(), "name")?,
+        );
+        let media_type = request.media_type.as_deref().unwrap_or_default();
+        self.begin_upload(principal, &chat, name, media_type, size(request)?)
+            .await
     }
 
     async fn push_request(&self, principal: &Principal, request: &TimRequest) -> Result<(), Error> {

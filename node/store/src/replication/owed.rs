@@ -1,4 +1,4 @@
-//! Owed rows: the conversations, cursors, member states and accounts that a peer has not acknowledged.
+//! Owed rows: the conversations, cursors, member states, accounts and mailboxes that a peer has not acknowledged.
 //!
 //! There is one row per peer and subject, however many messages it stands for. A row is marked in the transaction that changes
 //! its subject, and cleared only if it has not been marked since the sender read it.
@@ -10,6 +10,7 @@ mod route;
 
 use serde::{Deserialize, Serialize};
 use tim_core::id::{ConversationId, DataCenterNumber, Seq, Slot};
+use tim_core::mailbox::MailboxId;
 use tim_core::placement;
 use tim_federation::ClusterId;
 
@@ -64,6 +65,8 @@ pub enum Subject {
     MemberState(MemberStateId),
     /// Asks [`OwedPeer::Router`] to offer a conversation to one cluster, or to the usual ones, without a new event.
     Offer(ConversationId, Option<ClusterId>),
+    /// A mailbox's state and entries.
+    Mailbox(MailboxId),
 }
 
 /// The kinds of [`Subject`], which are listed separately.
@@ -77,10 +80,18 @@ pub enum OwedKind {
     Account = 3,
     /// [`Subject::MemberState`].
     MemberState = 4,
+    /// [`Subject::Mailbox`].
+    Mailbox = 5,
 }
 
 impl OwedKind {
-    const ALL: [Self; 4] = [Self::Conversation, Self::Cursor, Self::Account, Self::MemberState];
+    const ALL: [Self; 5] = [
+        Self::Conversation,
+        Self::Cursor,
+        Self::Account,
+        Self::MemberState,
+        Self::Mailbox,
+    ];
 }
 
 /// An owed row.
@@ -131,6 +142,7 @@ impl Subject {
             Self::Cursor(_) => OwedKind::Cursor,
             Self::Account { .. } => OwedKind::Account,
             Self::MemberState(_) => OwedKind::MemberState,
+            Self::Mailbox(_) => OwedKind::Mailbox,
         }
     }
 
@@ -141,6 +153,7 @@ impl Subject {
             | Self::Cursor(CursorId { conversation, .. })
             | Self::MemberState(MemberStateId { conversation, .. }) => placement::slot(&conversation.0),
             Self::Account { slot, .. } => *slot,
+            Self::Mailbox(id) => placement::slot(&id.0),
         }
     }
 }
@@ -153,6 +166,7 @@ impl Database {
             Subject::Account { key, .. } => *key,
             Subject::MemberState(id) => self.keys().member_state(&id.conversation, &id.account),
             Subject::Offer(conversation, cluster) => self.keys().offer(conversation, cluster.as_ref()),
+            Subject::Mailbox(id) => self.keys().mailbox(id),
         }
     }
 

@@ -271,7 +271,7 @@ async fn direct_conversation_from_setup_to_account_deletion() {
     let (mut alice, mut bob) = friends(&cluster).await;
     keys_are_swapped_atomically(&mut alice, &mut bob).await;
     let epoch = only_the_current_epoch_is_accepted(&cluster, &mut alice, &mut bob).await;
-    deletion_removes_keys_and_grants(&cluster, alice, bob, &epoch).await;
+    Box::pin(deletion_removes_keys_and_grants(&cluster, alice, bob, &epoch)).await;
 }
 
 async fn keys_are_swapped_atomically(alice: &mut User, bob: &mut User) {

@@ -122,7 +122,7 @@ fn conversation_of(subject: &Subject) -> Option<ConversationId> {
         Subject::Conversation(conversation) | Subject::Offer(conversation, _) => Some(*conversation),
         Subject::Cursor(id) => Some(id.conversation),
         Subject::MemberState(id) => Some(id.conversation),
-        Subject::Account { .. } => None,
+        Subject::Account { .. } | Subject::Mailbox(_) => None,
     }
 }
 
@@ -148,7 +148,7 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
             }
             own_hosts(&id.account).map_or_else(Vec::new, |hosts| [hosts, others].concat())
         }
-        Subject::Account { .. } => Vec::new(),
+        Subject::Account { .. } | Subject::Mailbox(_) => Vec::new(),
     };
     let mut targets: Targets = clusters
         .iter()

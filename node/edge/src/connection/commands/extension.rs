@@ -2,23 +2,25 @@
 
 use super::{pieces, streamed};
 use crate::connection::Connection;
+use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::frames;
+use bytes::Bytes;
 use std::sync::Arc;
 use tim_node_service::accounts::{Asker, blocks};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::extension::{TimRequest, TimResponse, op};
-use tim_wire::{ClientFrame, WireStruct};
+use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 
 /// The size at which a page ends, unless the session's frame limit is lower.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// A request that has not been answered yet.
-struct Call {
+pub(super) struct Call {
     /// `None` if the request cannot be decoded.
-    id: Option<i64>,
+    pub(super) id: Option<i64>,
     op: &'static str,
     since: Instant,
     span: Span,
@@ -75,7 +77,7 @@ pub(super) fn refuse(connection: &mut Connection, frame: &ClientFrame, refusal: 
 }
 
 impl Call {
-    fn decode(frame: &ClientFrame) -> (Self, Result<TimRequest, Error>) {
+    pub(super) fn decode(frame: &ClientFrame) -> (Self, Result<TimRequest, Error>) {
         let request = TimRequest::decode_payload(&frame.payload, frame.encoding)
             .map_err(|error| Error::Invalid(format!("request: cannot decode the payload: {error}")));
         let op = messenger::op_name(request.as_ref().map_or("", |request| &request.op));
@@ -92,17 +94,23 @@ impl Call {
         (call, request)
     }
 
-    fn respond(mut self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+    fn respond(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
         let Some(live) = &connection.live else { return };
         let form = live.form();
         let frame = result.and_then(|response| frames::response(response, form));
+        let frame = self.finish(&connection.edge, frame, form.encoding);
+        pieces::send(connection, [frame].into(), Box::new(|_| {}));
+    }
+
+    /// Records the outcome in telemetry, and returns the frame of the response.
+    pub(super) fn finish(mut self, edge: &Edge, frame: Result<Bytes, Refusal>, encoding: Encoding) -> Bytes {
         let error_type = frame.as_ref().err().map(|refusal| refusal.error_type);
         if let Some(error_type) = error_type {
             self.span.fail(error_type);
         }
-        let metrics = &connection.edge.runtime.metrics;
-        metrics.request_answered(self.op, self.since, error_type);
-        let frame = frame.unwrap_or_else(|refusal| refusal.response(self.id, form.encoding));
-        pieces::send(connection, [frame].into(), Box::new(|_| {}));
+        edge.runtime
+            .metrics
+            .request_answered(self.op, self.since, error_type);
+        frame.unwrap_or_else(|refusal| refusal.response(self.id, encoding))
     }
 }

@@ -7,6 +7,7 @@ mod history;
 mod information;
 mod lists;
 mod login;
+pub(super) mod mailbox;
 mod message;
 mod outcome;
 mod password;
@@ -184,10 +185,12 @@ pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &
     }
 }
 
-/// Before login a client may log in or ping, which is not answered; anything else ends the connection, as with the
-/// reference.
+/// Before login a client may log in, turn to mailboxes, or ping, which is not answered. Anything else ends the connection, as
+/// in upstream tim.
 fn before_login(connection: &mut Connection, frame: &ClientFrame) {
     match frame.command() {
+        _ if connection.mailboxes.is_some() => mailbox::handle(connection, frame),
+        None if frame.number == tim_wire::extension::COMMAND => mailbox::begin(connection, frame),
         Some(Command::Auth) => login::begin(connection, frame),
         Some(Command::Ping) => {}
         _ => connection.out.close(CloseReason::Unauthenticated),

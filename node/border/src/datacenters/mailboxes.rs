@@ -1,0 +1,228 @@
+//! Replicates mailboxes.
+//!
+//! The sender offers a mailbox's state, the peer responds with its heads, and the sender ships the entries after those. The same
+//! exchange serves owed mailboxes and the sweep, which fills a new data centre and repairs a restored one.
+
+use crate::{Border, MESSAGE_BYTES_MAX};
+use std::collections::HashSet;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_core::mailbox::{Mailbox, MailboxId, Operation, Position, Shipment};
+use tim_node_runtime::datacenters::Member;
+use tim_node_runtime::peers::malformed;
+use tim_proto::border::v1::mailboxes_client::MailboxesClient;
+use tim_proto::border::v1::mailboxes_server::{self, MailboxesServer};
+use tim_proto::border::v1::{MergeMailboxesRequest, MergeMailboxesResponse};
+use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedQuery, Subject};
+use tokio::time::{Instant, sleep};
+use tonic::{Request, Response, Status};
+
+const SHIPMENTS_MAX: usize = 64;
+/// How often owed mailboxes are listed while there have been any within [`BUSY_FOR`], and otherwise.
+const BUSY_INTERVAL: Duration = Duration::from_millis(50);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const BUSY_FOR: Duration = Duration::from_mins(1);
+/// The most pages of an owed mailbox before others get their turn.
+const OWED_PAGES_MAX: usize = 4;
+/// The same in the sweep. It is enough for the largest mailbox.
+const SWEPT_PAGES_MAX: usize = 1 << 16;
+const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
+/// The pause after each request of the sweep.
+const SWEEP_PAUSE: Duration = Duration::from_millis(20);
+
+/// Ships one database's mailboxes to one peer, until it is dropped.
+pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName) {
+    while !border.service.mailboxes.may_exist() {
+        sleep(IDLE_INTERVAL).await;
+    }
+    let sender = Sender {
+        border,
+        peer,
+        database,
+    };
+    tokio::join!(Box::pin(sender.ship_owed()), Box::pin(sender.sweep()));
+}
+
+struct Sender<'a> {
+    border: &'a Border,
+    peer: &'a Member,
+    database: &'a DatabaseName,
+}
+
+/// `Databases` and the link report the errors.
+fn note(report: &Report) {
+    tracing::debug!(code = report.cause().code, "{report}");
+}
+
+impl Sender<'_> {
+    async fn ship_owed(&self) {
+        let mut busy_until = Instant::now();
+        loop {
+            self.border.data_centers.connected(self.peer.number).await;
+            let count = Box::pin(self.ship_oldest()).await.inspect_err(note);
+            if matches!(count, Ok(1..)) {
+                busy_until = Instant::now() + BUSY_FOR;
+            }
+            match count {
+                Ok(SHIPMENTS_MAX) => {}
+                Ok(_) if Instant::now() < busy_until => sleep(BUSY_INTERVAL).await,
+                _ => sleep(IDLE_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Returns how many rows it has shipped completely.
+    async fn ship_oldest(&self) -> Result<usize, Report> {
+        let databases = &self.border.runtime.databases;
+        let query = OwedQuery {
+            peer: self.peer.number,
+            kind: OwedKind::Mailbox,
+            order: OwedOrder::Oldest(None),
+            limit: SHIPMENTS_MAX as u32,
+        };
+        let id_of = |row: &Owed| match row.subject {
+            Subject::Mailbox(id) => Some(id),
+            _ => None,
+        };
+        let mut rows = databases.owed(self.database, query).await?;
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        let reads: Vec<_> = rows
+            .iter()
+            .filter_map(id_of)
+            .map(|id| (id, Position::end()))
+            .collect();
+        let pages = reads.iter().zip(databases.read_mailboxes(&reads).await?);
+        let states = pages.filter_map(|((id, _), page)| Some((*id, page.ok()?.mailbox)));
+        let states: Vec<_> = states.collect();
+        let unfinished = self.exchange(&states, OWED_PAGES_MAX).await?;
+        rows.retain(|row| id_of(row).is_none_or(|id| !unfinished.contains(&id)));
+        databases.clear_owed(self.database, &rows).await?;
+        Ok(rows.len() + unfinished.len())
+    }
+
+    /// Sweeps at the start, whenever the peer has been away, and periodically.
+    async fn sweep(&self) {
+        let (data_centers, mut cursor) = (&self.border.data_centers, None);
+        let mut was_away = false;
+        loop {
+            was_away |= cursor.is_some() && data_centers.channel(self.peer.number).is_none();
+            data_centers.connected(self.peer.number).await;
+            let page = async {
+                let page = (self.border.runtime.databases).scan_mailboxes(self.database, cursor.as_ref());
+                let page = page.await?;
+                for states in page.mailboxes.chunks(SHIPMENTS_MAX) {
+                    self.exchange(states, SWEPT_PAGES_MAX).await?;
+                    sleep(SWEEP_PAUSE).await;
+                }
+                Ok(page.next)
+            };
+            let Ok(next) = Box::pin(page).await.inspect_err(note) else {
+                was_away |= cursor.is_some();
+                sleep(IDLE_INTERVAL).await;
+                continue;
+            };
+            cursor = next;
+            if cursor.is_none() && !std::mem::take(&mut was_away) {
+                let until = Instant::now() + SWEEP_INTERVAL;
+                while Instant::now() < until && data_centers.channel(self.peer.number).is_some() {
+                    sleep(IDLE_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Brings the peer up to these states. Returns the mailboxes that need more than `pages_max` pages.
+    async fn exchange(
+        &self,
+        states: &[(MailboxId, Mailbox)],
+        pages_max: usize,
+    ) -> Result<HashSet<MailboxId>, Report> {
+        let offers = states
+            .iter()
+            .map(|(id, state)| Shipment::of_state(*id, state.clone()));
+        let mut behind = self.send(offers.collect()).await?;
+        for _ in 0..pages_max {
+            if behind.is_empty() {
+                break;
+            }
+            let pages = self.border.runtime.databases.read_mailboxes(&behind).await?;
+            let pages = behind
+                .iter()
+                .zip(pages)
+                .filter_map(|((id, _), page)| Some((*id, page.ok()?)));
+            let pages = pages.filter(|(_, page)| !page.entries.is_empty());
+            let shipments = pages.map(|(id, page)| Shipment::of_page(id, page)).collect();
+            behind = self.send(shipments).await?;
+        }
+        Ok(behind.into_iter().map(|(id, _)| id).collect())
+    }
+
+    /// Returns the mailboxes of which the peer lacks entries, with its heads.
+    async fn send(&self, shipments: Vec<Shipment>) -> Result<Vec<(MailboxId, Position)>, Report> {
+        if shipments.is_empty() {
+            return Ok(Vec::new());
+        }
+        let channel = self.border.data_centers.channel(self.peer.number);
+        let failed = |status: Status| crate::report(&self.peer.name, &status);
+        let channel = channel.ok_or_else(|| failed(Status::unavailable("not connected")))?;
+        let request = MergeMailboxesRequest {
+            shipments: shipments
+                .iter()
+                .map(|shipment| shipment.encode().into())
+                .collect(),
+        };
+        let mut client = MailboxesClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let heads = client.merge(request).await.map_err(failed)?.into_inner().heads;
+        let mut behind = Vec::new();
+        for (shipment, heads) in shipments.iter().zip(heads) {
+            let heads = Position::decode(&heads).ok_or_else(|| failed(malformed()))?;
+            if !shipment.mailbox.is_deleted() && !heads.covers(&shipment.mailbox.heads()) {
+                behind.push((shipment.id, heads));
+            }
+        }
+        Ok(behind)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Receiver(Border);
+
+pub(super) fn service(border: &Border) -> MailboxesServer<Receiver> {
+    MailboxesServer::new(Receiver(border.clone())).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+#[tonic::async_trait]
+impl mailboxes_server::Mailboxes for Receiver {
+    async fn merge(
+        &self,
+        request: Request<MergeMailboxesRequest>,
+    ) -> Result<Response<MergeMailboxesResponse>, Status> {
+        let (peer, mailboxes) = (crate::caller(&request)?, &self.0.service.mailboxes);
+        if !mailboxes.may_exist() {
+            return Err(Status::unavailable("feature level 3 is not active yet"));
+        }
+        let shipments = request.get_ref().shipments.iter().map(|bytes| {
+            let shipment = Shipment::decode(bytes)?;
+            Some((shipment.id, Operation::Merge(Box::new(shipment))))
+        });
+        let changes: Option<Vec<_>> = shipments.collect();
+        let changes = changes.filter(|changes| changes.len() <= SHIPMENTS_MAX);
+        let (changes, context) = (changes.ok_or_else(malformed)?, mailboxes.context());
+        let outcomes = self
+            .0
+            .runtime
+            .databases
+            .change_mailboxes(&changes, &context, Some(peer));
+        let outcomes = outcomes.await.map_err(|report| crate::status(&report))?;
+        // A mailbox that cannot be merged, because its row is damaged, must not hold up the others.
+        let heads = outcomes
+            .into_iter()
+            .map(|heads| heads.unwrap_or_else(|_| Position::end()));
+        Ok(Response::new(MergeMailboxesResponse {
+            heads: heads.map(|heads| heads.encode().into()).collect(),
+        }))
+    }
+}

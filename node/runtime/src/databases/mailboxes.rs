@@ -1,0 +1,208 @@
+//! Mailboxes. Each database runs one write and one read transaction for them at a time, so that requests without a login cannot
+//! take the connections of other chat. Requests that arrive meanwhile share the next one.
+
+use super::Databases;
+use super::batcher::Batcher;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use tim_catalogue::{Report, node};
+use tim_core::id::{DataCenterNumber, DatabaseName};
+use tim_core::mailbox::{Context, MailboxId, Operation, Page, Position, Refusal};
+use tim_store::TokenRow;
+use tim_store::mailbox::{MailboxCursor, MailboxRead, MailboxScan};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+/// The most jobs in one transaction.
+const JOBS_MAX: usize = super::SESSIONS_PER_QUERY_MAX;
+/// The memory of the jobs that wait for one database.
+const QUEUED_BYTES_MAX: usize = 32 << 20;
+/// The memory of a job without its entry.
+const JOB_BYTES: usize = 512;
+
+type Outcome<T> = Result<Result<T, Refusal>, Report>;
+
+#[derive(Debug)]
+struct Job<I, T> {
+    input: I,
+    reply: oneshot::Sender<Outcome<T>>,
+    _memory: OwnedSemaphorePermit,
+}
+
+type Write = Job<((MailboxId, Operation), Context), Position>;
+
+/// What waits for one database.
+#[derive(Debug)]
+pub(super) struct Queues {
+    writes: Arc<Batcher<Write>>,
+    reads: Arc<Batcher<Job<MailboxRead, Page>>>,
+    memory: Arc<Semaphore>,
+}
+
+impl Default for Queues {
+    fn default() -> Self {
+        Self {
+            writes: Arc::new(Batcher::new(1)),
+            reads: Arc::new(Batcher::new(1)),
+            memory: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
+        }
+    }
+}
+
+impl Queues {
+    /// Returns the job, unless the queues are full, and its outcome.
+    fn job<I, T>(
+        &self,
+        input: I,
+        bytes: usize,
+    ) -> (Option<Job<I, T>>, impl Future<Output = Outcome<T>> + use<I, T>) {
+        let (reply, outcome) = oneshot::channel();
+        let memory = Arc::clone(&self.memory).try_acquire_many_owned((JOB_BYTES + bytes) as u32);
+        let job = memory.ok().map(|_memory| Job {
+            input,
+            reply,
+            _memory,
+        });
+        let full = |_| {
+            Report::new(
+                &node::OVERLOADED,
+                "too many mailbox requests wait for the database",
+            )
+        };
+        (job, async move { outcome.await.map_err(full)? })
+    }
+}
+
+fn reply<I, T>(jobs: Vec<Job<I, T>>, result: Result<Vec<Result<T, Refusal>>, Report>) {
+    match result {
+        Ok(outcomes) => (jobs.into_iter().zip(outcomes)).for_each(|(job, one)| drop(job.reply.send(Ok(one)))),
+        Err(report) => (jobs.into_iter()).for_each(|job| drop(job.reply.send(Err(report.clone())))),
+    }
+}
+
+impl Databases {
+    /// Queues an operation at once, behind earlier ones. The future ends after the commit.
+    pub fn change_mailbox(
+        self: &Arc<Self>,
+        id: MailboxId,
+        operation: Operation,
+        context: Context,
+    ) -> impl Future<Output = Outcome<Position>> + use<> {
+        let bytes = match &operation {
+            Operation::Put { data, .. } => data.len(),
+            Operation::Trim(position) => position.stamps().count() * 16,
+            _ => 0,
+        };
+        let (queues, databases) = (self.queues(&self.place(&id.0).0), Arc::clone(self));
+        let (job, outcome) = queues.mailboxes.job(((id, operation), context), bytes);
+        let run = move |jobs: Vec<Write>| {
+            let databases = Arc::clone(&databases);
+            async move {
+                let changes: Vec<_> = jobs.iter().map(|job| job.input.0.clone()).collect();
+                if let Some(context) = jobs.last().map(|job| job.input.1) {
+                    reply(jobs, databases.change_mailboxes(&changes, &context, None).await);
+                }
+            }
+        };
+        if let Some(job) = job {
+            queues.mailboxes.writes.add(job, Duration::ZERO, JOBS_MAX, run);
+        }
+        outcome
+    }
+
+    /// Queues a read at once.
+    pub fn read_mailbox(self: &Arc<Self>, read: MailboxRead) -> impl Future<Output = Outcome<Page>> + use<> {
+        let (queues, databases) = (self.queues(&self.place(&read.0.0).0), Arc::clone(self));
+        let bytes = read.1.stamps().count() * 16;
+        let (job, outcome) = queues.mailboxes.job(read, bytes);
+        let run = move |jobs: Vec<Job<MailboxRead, Page>>| {
+            let databases = Arc::clone(&databases);
+            async move {
+                let reads: Vec<_> = jobs.iter().map(|job| job.input.clone()).collect();
+                reply(jobs, databases.read_mailboxes(&reads).await);
+            }
+        };
+        if let Some(job) = job {
+            queues.mailboxes.reads.add(job, Duration::ZERO, JOBS_MAX, run);
+        }
+        outcome
+    }
+
+    /// See [`tim_store::Database::change_mailboxes`]. It bypasses the queue.
+    #[crate::boxed]
+    pub async fn change_mailboxes(
+        &self,
+        changes: &[(MailboxId, Operation)],
+        context: &Context,
+        from: Option<DataCenterNumber>,
+    ) -> Result<Vec<Result<Position, Refusal>>, Report> {
+        let result = self
+            .of_each(
+                changes,
+                |(id, _)| &id.0[..],
+                |database, changes| async move { database.change_mailboxes(&changes, context, from).await },
+            )
+            .await;
+        for (index, (id, operation)) in changes.iter().enumerate() {
+            // After an error, the commit may have succeeded.
+            let is_refused = result.as_ref().is_ok_and(|outcomes| outcomes[index].is_err());
+            if !is_refused && !matches!(operation, Operation::Touch | Operation::Trim(_)) {
+                self.mailbox_changes.push(*id, |()| ());
+            }
+        }
+        result
+    }
+
+    /// See [`tim_store::Database::read_mailboxes`]. It bypasses the queue.
+    #[crate::boxed]
+    pub async fn read_mailboxes(&self, reads: &[MailboxRead]) -> Result<Vec<Result<Page, Refusal>>, Report> {
+        self.of_each(
+            reads,
+            |(id, _)| &id.0[..],
+            |database, reads| async move { database.read_mailboxes(&reads).await },
+        )
+        .await
+    }
+
+    /// See [`tim_store::Database::scan_mailboxes`].
+    #[crate::boxed]
+    pub async fn scan_mailboxes(
+        &self,
+        name: &DatabaseName,
+        after: Option<&MailboxCursor>,
+    ) -> Result<MailboxScan, Report> {
+        self.on_database(name, false, |database| async move {
+            database.scan_mailboxes(after).await
+        })
+        .await
+    }
+
+    /// Adds `amount` to a counter that is deleted at `expires_ms`, unless that exceeds `limit`. Returns the earlier value.
+    ///
+    /// The counter is a row of `tim_token`, so `key` must be longer than a login token.
+    #[crate::boxed]
+    pub async fn count_up_to(
+        &self,
+        key: &[u8],
+        amount: u32,
+        limit: u32,
+        expires_ms: i64,
+    ) -> Result<u32, Report> {
+        let earlier = &AtomicU32::new(limit);
+        let add = &|row: &mut TokenRow| {
+            let count = row.owner[..].try_into().map_or(limit, u32::from_be_bytes);
+            earlier.store(count, Ordering::Relaxed);
+            row.owner = count.saturating_add(amount).to_be_bytes().to_vec();
+            count.saturating_add(amount) <= limit
+        };
+        self.at(key, true, |database, epoch| async move {
+            database.put_token(epoch, key, &[0; 4], expires_ms).await
+        })
+        .await?;
+        self.of_each(&[key.to_vec()], Vec::as_slice, |database, keys| async move {
+            database.change_tokens(&keys, add).await
+        })
+        .await?;
+        Ok(earlier.load(Ordering::Relaxed))
+    }
+}

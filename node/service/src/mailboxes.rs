@@ -1,0 +1,89 @@
+//! Mailboxes: one-way logs that clients use without a login. Only the issue of tokens involves an account.
+
+mod admission;
+mod announce;
+mod client;
+mod errors;
+mod expiry;
+mod request;
+mod subscribers;
+mod subscriptions;
+mod tokens;
+
+use crate::error::Error;
+use admission::Admission;
+use std::sync::Arc;
+use subscribers::Subscribers;
+use tim_core::feature::Feature;
+use tim_core::mailbox::{Context, DAY_SECONDS, Limits};
+use tim_node_runtime::{Runtime, clock};
+use tokens::TokenKeys;
+
+pub use announce::peer_service;
+pub use client::{Client, Output};
+pub use errors::logged_in;
+
+/// The state that this node's mailbox connections share.
+#[derive(Debug)]
+pub struct Mailboxes {
+    runtime: Arc<Runtime>,
+    started_seconds: u64,
+    admission: Admission,
+    subscribers: Subscribers,
+    token_keys: TokenKeys,
+}
+
+fn unix_seconds() -> u64 {
+    u64::try_from(clock::wall_ms() / 1_000).unwrap_or(0)
+}
+
+impl Mailboxes {
+    pub(crate) fn new(runtime: Arc<Runtime>) -> Self {
+        Self {
+            started_seconds: unix_seconds(),
+            admission: Admission::new(&runtime.config),
+            subscribers: Subscribers::new(runtime.config.mailboxes.subscriptions_per_node_max),
+            token_keys: TokenKeys::default(),
+            runtime,
+        }
+    }
+
+    /// Notifies subscribers and applies the limits on age, until the process ends.
+    #[crate::boxed]
+    pub async fn run(self: Arc<Self>) {
+        tokio::join!(announce::run(&self), expiry::run(&self));
+    }
+
+    /// Returns whether the cluster's feature level allows mailboxes to exist.
+    pub fn may_exist(&self) -> bool {
+        self.runtime
+            .databases
+            .store()
+            .features()
+            .enables(Feature::Mailboxes)
+    }
+
+    /// Returns the context of an operation that is decided now.
+    pub fn context(&self) -> Context {
+        let config = &self.runtime.config.mailboxes;
+        Context {
+            origin: self.runtime.data_centers.as_ref().map_or(0, |all| all.number().0),
+            today: (unix_seconds() / DAY_SECONDS) as u32,
+            started_seconds: self.started_seconds,
+            limits: Limits {
+                bytes: config.bytes_max.into(),
+                entries: config.entries_max,
+                entry_days: config.entry_days,
+                idle_days: config.idle_days,
+            },
+        }
+    }
+
+    fn require_enabled(&self) -> Result<(), Error> {
+        match (self.runtime.config.mailboxes.enabled, self.may_exist()) {
+            (true, true) => Ok(()),
+            (false, _) => Err(errors::disabled("mailboxes.enabled is false")),
+            (_, false) => Err(errors::disabled("the cluster has not activated feature level 3")),
+        }
+    }
+}

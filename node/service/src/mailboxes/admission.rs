@@ -1,0 +1,165 @@
+//! The limits on mailbox connections and on their rates.
+
+use super::Mailboxes;
+use crate::address_rate::network;
+use crate::error::Error;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_config::NodeConfig;
+use tim_core::rate::{Meter, Rate};
+use tim_core::time::Moment;
+use tim_node_runtime::clock;
+use tim_node_runtime::expiring::ExpiringCache;
+use tim_telemetry::{UpDownCounter, names, up_down_counter};
+
+/// The most addresses whose rate is tracked.
+const METERS_MAX: u64 = 100_000;
+/// An address's meter restarts after this time, which allows one more burst.
+const METER_LIFETIME: Duration = Duration::from_mins(10);
+
+#[derive(Debug)]
+pub(super) struct Admission {
+    connections_max: u32,
+    connections: Mutex<Connections>,
+    /// They outlive connections, so that reconnecting gains nothing.
+    address_meters: ExpiringCache<IpAddr, Arc<Mutex<Meter>>>,
+    node_meter: Mutex<Meter>,
+    open: UpDownCounter,
+}
+
+#[derive(Debug, Default)]
+struct Connections {
+    total: u32,
+    by_address: HashMap<IpAddr, u32>,
+}
+
+impl Admission {
+    pub(super) fn new(config: &NodeConfig) -> Self {
+        Self {
+            // The other half is kept for logins.
+            connections_max: config
+                .mailboxes
+                .connections_max
+                .min(config.limits.connections_max / 2),
+            connections: Mutex::default(),
+            address_meters: ExpiringCache::new(METERS_MAX, METER_LIFETIME),
+            node_meter: Mutex::default(),
+            open: up_down_counter(&names::MAILBOX_CONNECTION_COUNT),
+        }
+    }
+}
+
+/// One admitted connection. Dropping it frees its place.
+#[derive(Debug)]
+pub(super) struct Place {
+    mailboxes: Arc<Mailboxes>,
+    address: IpAddr,
+    meter: Meter,
+}
+
+impl Place {
+    pub(super) fn take(mailboxes: &Arc<Mailboxes>, address: IpAddr) -> Result<Self, Error> {
+        let (admission, address) = (&mailboxes.admission, network(address));
+        let per_address_max = mailboxes.runtime.config.mailboxes.connections_per_address_max;
+        let mut connections = admission.connections.lock();
+        let from_address = connections.by_address.get(&address).copied().unwrap_or(0);
+        let reached = if connections.total >= admission.connections_max {
+            Some("mailboxes.connections_max")
+        } else {
+            (per_address_max > 0 && from_address >= per_address_max)
+                .then_some("mailboxes.connections_per_address_max")
+        };
+        if let Some(key) = reached {
+            mailboxes.runtime.metrics.limit_reached(key);
+            return Err(Error::overloaded(&format!(
+                "this node has reached {key}; retry later"
+            )));
+        }
+        connections.total += 1;
+        connections.by_address.insert(address, from_address + 1);
+        admission.open.add(1, &[]);
+        Ok(Self {
+            mailboxes: Arc::clone(mailboxes),
+            address,
+            meter: Meter::default(),
+        })
+    }
+
+    /// Reserves a turn for one request, which counts `cost` times for the node. Returns how long it must wait.
+    pub(super) fn reserve(&mut self, cost: u32) -> Duration {
+        let (runtime, admission, now) = (&self.mailboxes.runtime, &self.mailboxes.admission, clock::now());
+        let config = &runtime.config.mailboxes;
+        let address = admission.address_meters.get_with(self.address, Arc::default);
+        let waits = [
+            (
+                reserve(&mut self.meter, config.requests_per_second, 1, now),
+                "mailboxes.requests_per_second",
+            ),
+            (
+                reserve(
+                    &mut address.lock(),
+                    config.requests_per_address_per_second,
+                    1,
+                    now,
+                ),
+                "mailboxes.requests_per_address_per_second",
+            ),
+            (
+                reserve(
+                    &mut admission.node_meter.lock(),
+                    config.requests_per_node_per_second,
+                    cost,
+                    now,
+                ),
+                "mailboxes.requests_per_node_per_second",
+            ),
+        ];
+        let (wait_ms, key) = waits.into_iter().max().unwrap_or_default();
+        if wait_ms > 0 {
+            runtime.metrics.limit_reached(key);
+        }
+        Duration::from_millis(wait_ms)
+    }
+}
+
+/// Takes the next `count` turns, even future ones, so that waiting connections need not compete again. Returns the wait for the last.
+fn reserve(meter: &mut Meter, per_second: u32, count: u32, now: Moment) -> u64 {
+    let Some(rate) = Rate::per_second(per_second) else {
+        return 0;
+    };
+    let mut wait_ms = 0;
+    for _ in 0..count {
+        while let Err(too_fast) = meter.take(&rate, now.plus_ms(wait_ms)) {
+            wait_ms += too_fast.wait_ms;
+        }
+    }
+    wait_ms
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let admission = &self.mailboxes.admission;
+        let mut connections = admission.connections.lock();
+        connections.total -= 1;
+        if let Some(count @ 2..) = connections.by_address.remove(&self.address) {
+            connections.by_address.insert(self.address, count - 1);
+        }
+        admission.open.add(-1, &[]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_beyond_the_burst_get_successive_turns() {
+        let mut meter = Meter::default();
+        let waits = [8, 2, 1, 3].map(|count| reserve(&mut meter, 10, count, Moment(1_000)));
+        assert_eq!(waits, [0, 0, 100, 400]);
+        assert_eq!(reserve(&mut meter, 0, 1, Moment(1_000)), 0);
+    }
+}

@@ -1,0 +1,55 @@
+//! Deletes old entries, unused mailboxes and old tombstones. One node per database scans it, and writes only what has expired.
+
+use super::Mailboxes;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_core::mailbox::Operation;
+use tim_node_runtime::random;
+
+/// The mean pause before the first scan, and between two scans.
+const FIRST_MS: u64 = 60_000;
+const INTERVAL_MS: u64 = 3_600_000;
+const PAGE_PAUSE: Duration = Duration::from_millis(100);
+/// Each of them may have all its entries deleted.
+const MAILBOXES_PER_TRANSACTION: usize = 4;
+
+pub(super) async fn run(mailboxes: &Mailboxes) {
+    let runtime = &mailboxes.runtime;
+    for pause_ms in std::iter::once(FIRST_MS).chain(std::iter::repeat(INTERVAL_MS)) {
+        tokio::time::sleep(Duration::from_millis(random::jittered_ms(pause_ms))).await;
+        for name in runtime.databases.migrated() {
+            // A data centre that is catching up may not know of a mailbox's latest use.
+            if mailboxes.may_exist()
+                && runtime.takes_logins()
+                && runtime.owns(&[b"mailboxes\0", name.as_bytes()].concat())
+                && let Err(report) = Box::pin(scan(mailboxes, &name)).await
+            {
+                tracing::debug!(database = %name, %report, "mailboxes expire with the next scan");
+            }
+        }
+    }
+}
+
+async fn scan(mailboxes: &Mailboxes, name: &DatabaseName) -> Result<(), Report> {
+    let (databases, mut cursor) = (&mailboxes.runtime.databases, None);
+    loop {
+        let (page, context) = (
+            databases.scan_mailboxes(name, cursor.as_ref()).await?,
+            mailboxes.context(),
+        );
+        let due = page
+            .mailboxes
+            .iter()
+            .filter(|(_, mailbox)| mailbox.needs_expiry(&context));
+        let changes: Vec<_> = due.map(|(id, _)| (*id, Operation::Expire)).collect();
+        for changes in changes.chunks(MAILBOXES_PER_TRANSACTION) {
+            databases.change_mailboxes(changes, &context, None).await?;
+        }
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(());
+        }
+        tokio::time::sleep(PAGE_PAUSE).await;
+    }
+}

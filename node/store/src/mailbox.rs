@@ -1,0 +1,105 @@
+//! Mailboxes and their entries. [`tim_core::mailbox`] has the rules; many mailboxes share each transaction.
+
+mod pages;
+mod write;
+
+use tim_core::id::Slot;
+use tim_core::mailbox::{Mailbox, MailboxId, Stamp};
+use tim_core::placement::{self, SLOT_COUNT};
+use zeroize::Zeroizing;
+
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::repartition::rows::{Behind, SlotRange};
+use crate::replication::rows::{place, signed};
+use crate::schema::MAILBOX;
+use crate::sql::key_state::key_of;
+use crate::statement::{Cell, Row};
+use crate::store::{Database, Store};
+
+pub use pages::MailboxRead;
+
+// Indexes into the columns of `MAILBOX`.
+const SEALED: usize = 2;
+const VERSION: usize = 3;
+
+/// Where the next page of a scan begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MailboxCursor(Row);
+
+/// One page of a scan.
+#[derive(Debug)]
+pub struct MailboxScan {
+    /// The mailboxes, without damaged ones.
+    pub mailboxes: Vec<(MailboxId, Mailbox)>,
+    /// `None` after the last page.
+    pub next: Option<MailboxCursor>,
+}
+
+/// The slot and the keyed ID of a mailbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Location(Slot, RowKey);
+
+impl Location {
+    fn key(&self) -> Row {
+        vec![Cell::Number(i64::from(self.0.0)), Cell::bytes(&self.1)]
+    }
+
+    fn entry_key(&self, stamp: Stamp) -> Row {
+        let mut key = self.key();
+        key.extend([Cell::Number(stamp.origin.into()), Cell::Number(signed(stamp.seq))]);
+        key
+    }
+}
+
+impl Store {
+    /// Returns the secret behind a period's mailbox tokens. It derives from the first storage key, so it is the same in every data
+    /// centre and after a rotation.
+    #[must_use]
+    pub fn mailbox_token_seed(&self, period: u32) -> Zeroizing<Vec<u8>> {
+        self.shared.keys.mailbox_token_seed(period)
+    }
+}
+
+impl Database {
+    /// Reads a page of this database's mailboxes. It may include copies from ranges that another database serves.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn scan_mailboxes(&self, after: Option<&MailboxCursor>) -> Result<MailboxScan, StoreError> {
+        let behind = &Behind(after.map(|cursor| cursor.0.clone()));
+        let piece = self
+            .transact(Access::Read, &move |transaction| {
+                Box::pin(async move {
+                    let all = SlotRange {
+                        from: Slot(0),
+                        until: Slot(SLOT_COUNT),
+                    };
+                    let piece = transaction.read_piece(&MAILBOX, all, behind).await?;
+                    Ok((transaction, piece))
+                })
+            })
+            .await?;
+        let last = piece.rows.last().filter(|_| !piece.last);
+        Ok(MailboxScan {
+            next: last.map(|row| MailboxCursor(MAILBOX.key_of(row).to_vec())),
+            mailboxes: piece.rows.iter().filter_map(|row| self.mailbox(row)).collect(),
+        })
+    }
+
+    fn locate_mailbox(&self, id: &MailboxId) -> Location {
+        Location(placement::slot(&id.0), self.keys().mailbox(id))
+    }
+
+    /// Decrypts a row. A damaged one must not fail the other mailboxes of its transaction.
+    fn mailbox(&self, row: &Row) -> Option<(MailboxId, Mailbox)> {
+        let sealed = row[SEALED].as_bytes().to_vec();
+        let contents = self.decrypt(place(&MAILBOX, &[&key_of(&row[1])]), sealed);
+        contents.inspect_err(report_damage).ok()
+    }
+}
+
+fn report_damage(error: &StoreError) {
+    tracing::warn!(code = error.cause().code, "skipping a row: {}", error.report());
+}

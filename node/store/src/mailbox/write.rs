@@ -1,0 +1,195 @@
+//! Changes many mailboxes in one transaction, under their row locks.
+
+use std::collections::BTreeMap;
+
+use sea_orm::Value;
+use tim_core::id::{DataCenterNumber, Epoch};
+use tim_core::mailbox::{self, Context, Effects, Mailbox, MailboxId, Operation, Position, Refusal, Stamp};
+
+use super::{Location, VERSION};
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::read;
+use crate::replication::Subject;
+use crate::replication::rows::{place, signed};
+use crate::schema::{MAILBOX, MAILBOX_ENTRY};
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+const ONE_LOG: &str = "slot = ? AND mailbox = ? AND origin = ?";
+
+type Change = ((MailboxId, Operation), Epoch);
+
+/// A locked mailbox.
+struct Held {
+    id: MailboxId,
+    row: Option<Row>,
+    before: Option<Mailbox>,
+    after: Option<Mailbox>,
+    effects: Effects,
+}
+
+impl Held {
+    fn apply(&mut self, operation: &Operation, context: &Context) -> Result<Position, Refusal> {
+        if self.row.is_some() && self.before.is_none() {
+            return Err(Refusal::Damaged);
+        }
+        mailbox::apply(&mut self.after, operation, context, &mut self.effects)?;
+        Ok(self.after.as_ref().map(Mailbox::heads).unwrap_or_default())
+    }
+}
+
+impl Database {
+    /// Applies operations in order, and returns each mailbox's heads after its operation. A changed mailbox becomes owed to all other
+    /// data centres but `from`.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn change_mailboxes(
+        &self,
+        changes: &[Change],
+        context: &Context,
+        from: Option<DataCenterNumber>,
+    ) -> Result<Vec<Admitted<Result<Position, Refusal>>>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let outcomes = transaction.change_mailboxes(changes, context, from).await?;
+                Ok((transaction, outcomes))
+            })
+        })
+        .await
+    }
+
+    fn mailbox_entry_rows(&self, at: &Location, effects: &Effects) -> Result<Vec<Row>, StoreError> {
+        let rows = effects.appended.iter().map(|entry| {
+            let mut row = at.entry_key(entry.stamp);
+            row.extend([
+                Cell::Number(entry.data.len() as i64),
+                Cell::Bytes(self.seal(place(&MAILBOX_ENTRY, &[&at.1]), &entry.data)?),
+                Cell::Number(1),
+            ]);
+            Ok(row)
+        });
+        rows.collect()
+    }
+}
+
+impl Transaction {
+    async fn change_mailboxes(
+        &mut self,
+        changes: &[Change],
+        context: &Context,
+        from: Option<DataCenterNumber>,
+    ) -> Result<Vec<Admitted<Result<Position, Refusal>>>, StoreError> {
+        let (mut locations, mut uses) = (Vec::new(), Vec::new());
+        for ((id, _), epoch) in changes {
+            let at = self.database.locate_mailbox(id);
+            locations.push(at);
+            uses.push((at.0, *epoch));
+        }
+        let admitted = self.admit(&uses, Access::Write).await?;
+        let keys = locations.iter().zip(&admitted).filter(|(_, one)| one.is_ok());
+        let keys = keys.map(|(at, _)| at.key()).collect();
+        let mut rows = self.lock_in_order(&MAILBOX, keys).await?;
+        let mut held: BTreeMap<Location, Held> = BTreeMap::new();
+        let mut outcomes = Vec::with_capacity(changes.len());
+        for ((((id, operation), _), at), admitted) in changes.iter().zip(locations).zip(admitted) {
+            let load = || {
+                let row = rows.remove(&at.key());
+                let before = row.as_ref().and_then(|row| Some(self.database.mailbox(row)?.1));
+                Held {
+                    id: *id,
+                    row,
+                    after: before.clone(),
+                    before,
+                    effects: Effects::default(),
+                }
+            };
+            outcomes.push(admitted.map(|()| held.entry(at).or_insert_with(load).apply(operation, context)));
+        }
+        let mut entries = Vec::new();
+        for (at, held) in &held {
+            entries.extend(self.database.mailbox_entry_rows(at, &held.effects)?);
+        }
+        self.insert_new(&MAILBOX_ENTRY, entries).await?;
+        let changed = Box::pin(self.write_mailboxes(held, context.today)).await?;
+        self.owe(&changed, from).await?;
+        Ok(outcomes)
+    }
+
+    /// Returns the mailboxes that have changed.
+    async fn write_mailboxes(
+        &mut self,
+        held: BTreeMap<Location, Held>,
+        today: u32,
+    ) -> Result<Vec<Subject>, StoreError> {
+        let (mut new, mut existing, mut removed, mut changed) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for (at, held) in held {
+            let Some(mut after) = held.after else { continue };
+            if !held.effects.dropped.is_empty() || after.has_garbage {
+                self.drop_mailbox_entries(&at, &mut after, &held.effects).await?;
+            }
+            if after.is_forgotten(today) && self.is_quiet(at.0) {
+                removed.extend(held.row);
+            } else if Some(&after) != held.before.as_ref() {
+                let sealed = self
+                    .database
+                    .encrypt(place(&MAILBOX, &[&at.1]), &(held.id, after))?;
+                let version = held.row.map_or(0, |row| row[VERSION].as_number());
+                let rows = if version == 0 { &mut new } else { &mut existing };
+                let mut row = at.key();
+                row.extend([Cell::Bytes(sealed), Cell::Number(version + 1)]);
+                rows.push(row);
+                changed.push(Subject::Mailbox(held.id));
+            }
+        }
+        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
+        self.insert_new(&MAILBOX, new).await?;
+        self.upsert(&MAILBOX, existing).await?;
+        self.delete_unchanged(&MAILBOX, &removed).await?;
+        Ok(changed)
+    }
+
+    /// A repartition copies no deletions, so in a range that is being copied the rows stay until a later change.
+    async fn drop_mailbox_entries(
+        &self,
+        at: &Location,
+        mailbox: &mut Mailbox,
+        effects: &Effects,
+    ) -> Result<(), StoreError> {
+        let values = |origin: u8, bounds: &[u64]| {
+            let mut values: Vec<Value> = vec![(at.0.0 as i32).into(), at.1.to_vec().into()];
+            values.push(i16::from(origin).into());
+            values.extend(bounds.iter().map(|seq| Value::from(signed(*seq))));
+            values
+        };
+        let text =
+            format!("SELECT seq, size FROM tim_mailbox_entry WHERE {ONE_LOG} AND seq > ? AND seq <= ?");
+        for span in &effects.dropped {
+            let (origin, values) = (span.origin, values(span.origin, &[span.after, span.through]));
+            for row in self
+                .rows(summary("SELECT", MAILBOX_ENTRY.name), &text, values)
+                .await?
+            {
+                let error = |error| self.database.error(error);
+                let seq = read::number(&row, 0).map_err(error)?;
+                let size: i32 = row.try_get_by_index(1).map_err(error)?;
+                mailbox.note_deleted(Stamp { seq, origin }, size.unsigned_abs().into());
+            }
+        }
+        mailbox.has_garbage = !self.is_quiet(at.0);
+        if !mailbox.has_garbage {
+            let text = format!("DELETE FROM tim_mailbox_entry WHERE {ONE_LOG} AND seq <= ?");
+            let cleared: Vec<Stamp> = mailbox.cleared().stamps().collect();
+            for stamp in cleared {
+                let values = values(stamp.origin, &[stamp.seq]);
+                self.run(summary("DELETE", MAILBOX_ENTRY.name), &text, values)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}
