@@ -3,6 +3,8 @@
 //! An address is a second account, whose ID is the user's master key. The local account that owns it joins the network
 //! and requests its login tokens. Addresses talk only to addresses, always encrypted.
 //!
+//! Show users [`display_address`], which has a checksum, and pass their input through [`read_address`].
+//!
 //! ```no_run
 //! use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
 //! use tim_client::messenger::{Chat, MessengerOptions};
@@ -38,7 +40,10 @@ use tim_e2ee::{Error, RecoveryKey, network};
 use crate::encryption::ClientHost;
 use crate::{Client, Credentials, Server};
 
-pub use tim_e2ee::network::{Cluster, Hosting, Join, JoinMode, Network, is_address, parse_address};
+pub use tim_e2ee::network::{
+    Cluster, Hosting, Join, JoinMode, Network, display_address, is_address, is_meant_as_address,
+    parse_address, read_address, to_account,
+};
 
 /// How long a request is retried after transient failures, such as a failed lookup.
 const RETRY_MAX: Duration = Duration::from_secs(10);
@@ -58,7 +63,7 @@ impl AddressLogin {
     #[must_use]
     pub fn new(address: impl Into<String>) -> Self {
         Self {
-            address: address.into(),
+            address: to_account(&address.into()).into_owned(),
             token: None,
             standby: None,
         }

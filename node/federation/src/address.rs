@@ -4,17 +4,16 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use tim_address::{ID_LENGTH, base32};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, RoomId};
 use tim_core::placement::{direct_conversation, room_conversation};
 
 use crate::Error;
 
-const PREFIX: &str = "tim1";
-const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 /// Precedes an Ed25519 key in a libp2p peer ID: the identity multihash's header, then the key's protobuf header.
 const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 
-/// A user's master public key. Its text form is `tim1` and the key in lower-case base32: 56 characters.
+/// A user's master public key. Its text form is its account ID; [`tim_address::parse`] reads what users type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Address(pub [u8; 32]);
 
@@ -35,7 +34,7 @@ impl Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PREFIX}{}", to_base32(&self.0))
+        f.write_str(&tim_address::to_id(&self.0))
     }
 }
 
@@ -49,8 +48,7 @@ impl FromStr for Address {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let key = text.strip_prefix(PREFIX).and_then(from_base32);
-        key.map(Self).ok_or(Error::Address)
+        tim_address::from_id(text).map(Self).ok_or(Error::Address)
     }
 }
 
@@ -101,16 +99,16 @@ impl RoomName {
     #[must_use]
     #[expect(clippy::expect_used, reason = "64 bytes are a valid name")]
     pub fn id(&self) -> RoomId {
-        RoomId::new(format!("{}{}", self.founder, to_base32(&self.suffix))).expect("a valid name")
+        RoomId::new(format!("{}{}", self.founder, base32::encode(&self.suffix))).expect("a valid name")
     }
 
     /// Returns the name that a room ID is, or `None` for a local room.
     #[must_use]
     pub fn of(id: &RoomId) -> Option<Self> {
-        let (founder, suffix) = id.as_str().split_at_checked(PREFIX.len() + 52)?;
+        let (founder, suffix) = id.as_str().split_at_checked(ID_LENGTH)?;
         Some(Self {
             founder: founder.parse().ok()?,
-            suffix: from_base32(suffix)?,
+            suffix: base32::decode(suffix)?,
         })
     }
 }
@@ -133,42 +131,4 @@ impl Conversation {
             Self::Room(name) => room_conversation(&name.id()),
         }
     }
-}
-
-fn to_base32(bytes: &[u8]) -> String {
-    let (mut text, mut pending, mut bits) = (String::with_capacity(52), 0_usize, 0);
-    for byte in bytes {
-        (pending, bits) = ((pending & 0xff) << 8 | usize::from(*byte), bits + 8);
-        while bits >= 5 {
-            bits -= 5;
-            text.push(char::from(ALPHABET[pending >> bits & 31]));
-        }
-    }
-    if bits > 0 {
-        text.push(char::from(ALPHABET[pending << (5 - bits) & 31]));
-    }
-    text
-}
-
-/// Refuses padding bits that are set, so that a key has one spelling and therefore one account.
-fn from_base32<const N: usize>(text: &str) -> Option<[u8; N]> {
-    if text.len() != (N * 8).div_ceil(5) {
-        return None;
-    }
-    let (mut key, mut pending, mut bits) = (Vec::with_capacity(N), 0_u16, 0);
-    for character in text.bytes() {
-        let digit = match character {
-            b'a'..=b'z' => character - b'a',
-            b'2'..=b'7' => character - b'2' + 26,
-            _ => return None,
-        };
-        (pending, bits) = ((pending & 0xff) << 5 | u16::from(digit), bits + 5);
-        if bits >= 8 {
-            bits -= 8;
-            key.push((pending >> bits).to_le_bytes()[0]);
-        }
-    }
-    key.try_into()
-        .ok()
-        .filter(|_| pending & ((1_u16 << bits) - 1) == 0)
 }

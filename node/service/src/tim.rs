@@ -17,13 +17,20 @@ pub const PRIVATE_ROOM: i8 = 1;
 /// `gtype` of a room that anyone can join.
 pub const OPEN_ROOM: i8 = 2;
 
-/// Parses the account ID in a field.
+/// Parses the account ID or checksummed address in a field.
 pub fn account(ids: &IdScheme, text: Option<&str>, field: &str) -> Result<AccountId, Error> {
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Err(Error::Invalid(format!(
             "{field}: empty; an account ID of 1 to 64 characters is required"
         )));
     };
+    let text = match ids.has_addresses() {
+        true => {
+            tim_address::to_account(text).map_err(|error| Error::InvalidId(format!("{field}: {error}")))?
+        }
+        false => text.into(),
+    };
+    let text = text.as_ref();
     let is_valid = ids.is_valid(text) || ids.is_address(text);
     AccountId::new(text).ok().filter(|_| is_valid).ok_or_else(|| {
         Error::InvalidId(format!(

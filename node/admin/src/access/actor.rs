@@ -24,14 +24,22 @@ impl FromRequestParts<AdminState> for Actor {
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
         let params = RawPathParams::from_request_parts(parts, state).await.ok();
         let named = params.iter().flatten().find(|(key, _)| *key == "account");
-        let account = named.and_then(|(_, account)| AccountId::new(account).ok());
+        let account = named
+            .map(|(_, account)| tim_address::to_account(account))
+            .transpose();
+        let account = account.map_err(|error| Problem::field("account", &error.to_string()));
         let Some(token) = state.access.bot_credential(&parts.headers) else {
             let caller = Caller::from_request_parts(parts, state).await?;
+            let account = account?.and_then(|account| AccountId::new(account).ok());
             let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
             let principal = Principal::administered(account, None);
             return Ok(Self { caller, principal });
         };
         let (service, from) = (started(state)?, address(parts)?);
+        let account = account
+            .ok()
+            .flatten()
+            .and_then(|account| AccountId::new(account).ok());
         let principal = admit_bot(&service, (token, from), account).await;
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())

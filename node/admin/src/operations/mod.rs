@@ -27,9 +27,11 @@ const AT_ONCE: usize = 64;
 /// Latest end of a block, in Unix seconds: the last second of the year 9999.
 const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
 
-/// An account id as a path or a field holds it.
+/// Parses the account ID or checksummed address in a path or field.
 pub(super) fn account(field: &str, text: &str) -> Result<AccountId, Problem> {
-    AccountId::new(text).map_err(|error| Problem::field(field, &format!("invalid account ID: {error}")))
+    let text = tim_address::to_account(text).map_err(|error| Problem::field(field, &error.to_string()))?;
+    AccountId::new(text.as_ref())
+        .map_err(|error| Problem::field(field, &format!("invalid account ID: {error}")))
 }
 
 /// Parses the `number` of a message in a path.
@@ -236,7 +238,7 @@ pub(super) async fn probe(service: Arc<Service>, accounts: Vec<AccountId>) -> Re
 
 /// The accounts among some names, each once: what can be no account is in nobody's way.
 pub(super) fn accounts_among(names: &[String]) -> Vec<AccountId> {
-    let accounts = names.iter().filter_map(|name| AccountId::new(name).ok());
+    let accounts = names.iter().filter_map(|name| account("", name).ok());
     accounts.collect::<BTreeSet<_>>().into_iter().collect()
 }
 

@@ -13,13 +13,14 @@ mod documents;
 
 use serde::{Deserialize, Serialize};
 
-use crate::address::{founder_of, master_of};
+use crate::address::{founder_of, master_of, parse};
 use crate::encoding::{Bytes, Key};
 use crate::host::{self, Request, Response};
 use crate::{Error, Host, RecoveryKey, State};
 use documents::{HOSTS_MAX, HostRecord};
 
-pub use crate::address::{is_address, parse_address};
+pub use crate::address::{display_address, is_address, parse_address, read_address, to_account};
+pub use tim_address::is_meant_as_address;
 
 /// The server's limit of contacts, and of rooms, per request.
 const SOURCES_MAX: usize = 256;
@@ -45,6 +46,15 @@ pub struct Network {
     pub conversations: Option<u32>,
     /// How many of them have been transferred.
     pub copied: Option<u32>,
+    /// The number of the address's attachments on this host, if it has another host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files: Option<u32>,
+    /// How many of them the other host has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files_copied: Option<u32>,
+    /// Why the others cannot be copied: an error code, the cause and the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files_obstacle: Option<String>,
     #[serde(skip_serializing)]
     record: Option<Bytes>,
 }
@@ -139,17 +149,18 @@ pub async fn status<H: Host>(host: &H) -> Result<Network, Error> {
 
 /// Returns the hosts of an address or invitation, or `None` if the network has no such address. Works in both sessions.
 pub async fn find<H: Host>(host: &H, text: &str) -> Result<Option<Network>, Error> {
-    let address = parse_address(text).ok_or(Error::MalformedAddress)?;
-    let network = match host::call(host, &Request::FindAddress { peer: text }).await {
+    // Servers before 0.3.0 do not read the checksummed form.
+    let (address, peer) = (read_address(text)?, parse(text)?.with_id());
+    let network = match host::call(host, &Request::FindAddress { peer: &peer }).await {
         Err(error) if error.is_unknown_address() => return Ok(None),
         response => Network::verified(response?)?,
     };
     if network.record.is_none() {
         Ok(None)
-    } else if network.address.as_deref() == Some(address) {
+    } else if network.address.as_ref() == Some(&address) {
         Ok(Some(network))
     } else {
-        Err(Error::InvalidHostRecord(address.to_owned()))
+        Err(Error::InvalidHostRecord(address))
     }
 }
 
@@ -234,7 +245,7 @@ async fn look_up<H: Host>(
     }
     let address = key.address();
     let known = options.known.unwrap_or(&address);
-    if parse_address(known).ok_or(Error::MalformedAddress)? != address {
+    if read_address(known)? != address {
         return Err(Error::WrongRecoveryKey);
     }
     match find(host, known).await {

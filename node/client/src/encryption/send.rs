@@ -181,10 +181,10 @@ impl Encryption {
     }
 
     async fn lock_sender(&self, chat: &Chat) -> OwnedMutexGuard<()> {
-        let mut senders = self.0.senders.lock().await;
+        let (chat, mut senders) = (chat.canonical(), self.0.senders.lock().await);
         senders.retain(|_, lock| lock.strong_count() > 0);
-        let lock: Arc<Mutex<()>> = senders.get(chat).and_then(Weak::upgrade).unwrap_or_default();
-        senders.insert(chat.clone(), Arc::downgrade(&lock));
+        let lock: Arc<Mutex<()>> = senders.get(&chat).and_then(Weak::upgrade).unwrap_or_default();
+        senders.insert(chat, Arc::downgrade(&lock));
         drop(senders);
         lock.lock_owned().await
     }

@@ -72,7 +72,7 @@ pub use writer::MessageWriter;
 /// A conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Chat {
-    /// The direct conversation with an account, which may be the client's own.
+    /// The direct conversation with an account, which may be the client's own. An address may be checksummed.
     Peer(String),
     /// A room.
     Room(String),
@@ -105,8 +105,16 @@ impl Chat {
     #[must_use]
     pub fn message(&self, od_type: i8) -> TimMessage {
         match self {
-            Self::Peer(peer) => TimMessage::direct(peer, od_type),
+            Self::Peer(peer) => TimMessage::direct(tim_e2ee::network::to_account(peer), od_type),
             Self::Room(room) => TimMessage::to_room(room, od_type),
+        }
+    }
+
+    /// Replaces a checksummed address with its account ID.
+    pub(crate) fn canonical(&self) -> Self {
+        match self {
+            Self::Peer(peer) => Self::Peer(tim_e2ee::network::to_account(peer).into_owned()),
+            Self::Room(_) => self.clone(),
         }
     }
 
@@ -115,7 +123,7 @@ impl Chat {
     }
 
     pub(crate) fn request(&self, op: &str) -> TimRequest {
-        let (peer, room) = match self.clone() {
+        let (peer, room) = match self.canonical() {
             Self::Peer(peer) => (Some(peer), None),
             Self::Room(room) => (None, Some(room)),
         };

@@ -9,10 +9,14 @@ const BORDER_BYTES_MAX: usize = 260;
 
 /// A text is neither an address nor an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid address or invitation; expected tim1… (56 characters) or tim:ADDRESS?via=CLUSTER_ID@HOST:PORT"
-)]
-pub struct InvalidInvitation;
+pub enum InvalidInvitation {
+    /// Its address is invalid.
+    #[error(transparent)]
+    Address(#[from] tim_address::Error),
+    /// What follows the address is invalid.
+    #[error("the invitation is incomplete or mistyped; expected tim:ADDRESS?via=CLUSTER_ID@HOST:PORT")]
+    Route,
+}
 
 /// A bare address, or `tim:ADDRESS?via=CLUSTER_ID@HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,19 +40,17 @@ impl FromStr for Invitation {
     type Err = InvalidInvitation;
 
     fn from_str(text: &str) -> Result<Self, InvalidInvitation> {
-        let text = text.trim();
-        let text = text.strip_prefix("tim:").unwrap_or(text);
-        let (address, via) = match text.split_once("?via=") {
-            Some((address, via)) => (address, Some(parse_via(via).ok_or(InvalidInvitation)?)),
-            None => (text, None),
-        };
-        let address = address.parse().map_err(|_| InvalidInvitation)?;
+        let parsed = tim_address::parse(text)?;
+        let via = parsed
+            .route
+            .map(|route| parse_via(route).ok_or(InvalidInvitation::Route));
+        let (address, via) = (Address(parsed.key), via.transpose()?);
         Ok(Self { address, via })
     }
 }
 
 fn parse_via(text: &str) -> Option<Via> {
-    let (cluster, border) = text.split_once('@')?;
+    let (cluster, border) = text.strip_prefix("via=")?.split_once('@')?;
     let cluster = cluster.parse().ok()?;
     (border.len() <= BORDER_BYTES_MAX && tim_config::is_host_and_port(border)).then(|| Via {
         cluster,
@@ -76,6 +78,8 @@ mod tests {
         for border in ["chat.example:5084", "[2001:db8::1]:5084"] {
             let text = format!("tim:{address}?via={cluster}@{border}");
             assert_eq!(text.parse::<Invitation>().unwrap().to_string(), text);
+            let checksummed = tim_address::parse(&text).unwrap().with_checksum();
+            assert_eq!(checksummed.parse::<Invitation>().unwrap().to_string(), text);
         }
         let bare = format!(" {address}\n").parse::<Invitation>().unwrap();
         assert_eq!(bare, Invitation { address, via: None });

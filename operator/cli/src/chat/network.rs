@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
 use tim_client::Client;
 use tim_client::encryption::e2ee::Error;
-use tim_client::network::{Hosting, Network, parse_address};
+use tim_client::network::{Hosting, Network, display_address, read_address};
 
 /// How long a transfer is awaited without `--timeout`.
 const TRANSFER_MAX: Duration = Duration::from_secs(600);
@@ -41,11 +41,6 @@ pub async fn network(terminal: &Terminal, global: &Global, arguments: &NetworkAr
     }
 }
 
-/// Whether the user meant an address or invitation, even if it is mistyped.
-pub(super) fn is_meant_as_address(text: &str) -> bool {
-    text.starts_with("tim:tim1") || (text.starts_with("tim1") && text.len() >= 48)
-}
-
 pub(super) fn failed(cause: impl Display) -> Failure {
     Failure::new(&command_line::NETWORK_FAILED, of_others(&cause.to_string()))
 }
@@ -53,7 +48,7 @@ pub(super) fn failed(cause: impl Display) -> Failure {
 /// Adds the command that resolves an error.
 pub(super) fn failure(error: Error) -> Failure {
     let remedy = match error {
-        Error::MalformedAddress => return Failure::usage(error.to_string()),
+        Error::MalformedAddress | Error::MistypedAddress => return Failure::usage(error.to_string()),
         Error::NotJoined | Error::LastHost => "run tim network join for the cluster that should host it",
         Error::TooManyHosts => "run tim network leave on one of them, or add --only",
         Error::HostsNotFound => "add --invitation INVITATION, or --only if its hosts are gone",
@@ -72,7 +67,7 @@ pub(super) async fn look_up(client: &Client, text: &str) -> Outcome<Network> {
             return Ok(found);
         }
         if started.elapsed() >= PUBLICATION_MAX {
-            let address = parse_address(text).unwrap_or(text);
+            let address = display_address(&read_address(text).map_err(failure)?);
             return Err(failed(format!("the network has no address {address}"))
                 .remedy("check the address, or ask its owner for an invitation"));
         }
@@ -81,12 +76,8 @@ pub(super) async fn look_up(client: &Client, text: &str) -> Outcome<Network> {
 }
 
 async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -> Outcome {
-    if arguments
-        .address
-        .as_deref()
-        .is_some_and(|text| parse_address(text).is_none())
-    {
-        return Err(failure(Error::MalformedAddress));
+    if let Some(text) = &arguments.address {
+        read_address(text).map_err(failure)?;
     }
     let mut login = arguments.login();
     if arguments.account.is_none() {
@@ -134,6 +125,25 @@ async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> 
     document.print(terminal, global.output, &text)
 }
 
+/// Returns the progress of a copy or a move, or `None` if there is neither.
+fn describe_transfer(network: &Network) -> Option<String> {
+    let state = network
+        .state
+        .filter(|state| matches!(state, Hosting::Copying | Hosting::Leaving))?;
+    let mut text = match (network.copied, network.conversations) {
+        (Some(copied), Some(total @ 1..)) => format!("{copied} of {total} conversations transferred"),
+        _ => "waiting for other clusters".to_owned(),
+    };
+    if let (Hosting::Leaving, Some(copied), Some(total @ 1..)) = (state, network.files_copied, network.files)
+    {
+        text = format!("{text}, {copied} of {total} attachments copied");
+        if let Some(obstacle) = &network.files_obstacle {
+            text = format!("{text} ({})", obstacle.replace(char::is_control, " "));
+        }
+    }
+    Some(text)
+}
+
 /// Polls until the cluster reports the state `wanted`, and shows the progress.
 async fn await_transfer(
     terminal: &Terminal,
@@ -144,16 +154,8 @@ async fn await_transfer(
     let (started, limit) = (Instant::now(), global.timeout.unwrap_or(TRANSFER_MAX));
     let (mut shown_at, mut shown) = (started, String::new());
     while owner.network.state != wanted {
-        let progress = match (
-            owner.network.state,
-            owner.network.copied,
-            owner.network.conversations,
-        ) {
-            (Some(Hosting::Copying | Hosting::Leaving), Some(copied), Some(total @ 1..)) => {
-                format!("{copied} of {total} conversations transferred")
-            }
-            (Some(Hosting::Copying | Hosting::Leaving), ..) => "waiting for other clusters".to_owned(),
-            _ => return Err(failed("another device has changed the address's hosts meanwhile")),
+        let Some(progress) = describe_transfer(&owner.network) else {
+            return Err(failed("another device has changed the address's hosts meanwhile"));
         };
         if started.elapsed() >= limit {
             let observed = format!("{progress} after {} s; the cluster continues", limit.as_secs());

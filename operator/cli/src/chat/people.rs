@@ -5,7 +5,7 @@
 
 use super::Place;
 use super::accounts::{Accounts, DOMAIN};
-use tim_client::network::{is_address, parse_address};
+use tim_client::network::{is_address, read_address};
 use tim_client::wire::IdScheme;
 
 /// Fewest characters of a text that is taken for an id: one account in a hundred thousand has a shorter one, but one short
@@ -72,7 +72,7 @@ impl<'a> People<'a> {
     /// The id of somebody; the text itself where nothing better is known yet.
     pub(super) fn id(&self, name: &str) -> String {
         if self.naming == Naming::Addresses {
-            return parse_address(name).unwrap_or(name).to_owned();
+            return read_address(name).unwrap_or_else(|_| name.to_owned());
         }
         let derived = self.naming.id(name);
         let (file, server) = self.place.accounts_file();

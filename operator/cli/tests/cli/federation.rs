@@ -43,13 +43,22 @@ fn join(place: &Place) -> (String, String) {
     let violations = schema::violations(&schema::committed("network.schema.json"), &bob);
     assert_eq!(violations, Vec::<String>::new());
     let bob = bob["address"].as_str().unwrap().to_owned();
-    let found = run(place, &format!("network find {bob}"), 0);
-    assert_eq!(found, format!("Address {bob}, hosted by beta.\n"));
+    let shown = tim_client::network::display_address(&bob);
+    assert!(
+        alice.starts_with("timc1") && bob.starts_with("tim1"),
+        "{alice} {bob}"
+    );
+    for form in [&bob, &shown] {
+        let found = run(place, &format!("network find {form}"), 0);
+        assert_eq!(found, format!("Address {shown}, hosted by beta.\n"));
+    }
 
     let mistyped = format!("chat --cluster alpha --as alice {}", &bob[..55]);
+    let typo = format!("chat --cluster alpha --as alice {}", &shown[..62]);
     let misnamed = format!("network join --cluster gamma {KEY}.txt");
     for (arguments, code, cause) in [
         (mistyped.as_str(), 2, "incomplete or mistyped"),
+        (typo.as_str(), 2, "its checksum does not match"),
         (misnamed.as_str(), 1, "does not exist"),
         (
             "network join --cluster gamma --as alice",

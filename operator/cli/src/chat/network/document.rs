@@ -8,7 +8,7 @@ use crate::output::{OutputFormat, write_document};
 use crate::terminal::{Terminal, of_others};
 use schemars::JsonSchema;
 use serde::Serialize;
-use tim_client::network::{Cluster, Network};
+use tim_client::network::{Cluster, Network, display_address};
 
 const SCHEMA_VERSION: u32 = 1;
 
@@ -75,8 +75,8 @@ impl NetworkDocument {
         let invitation = self
             .invitation
             .as_ref()
-            .map(|text| format!(" Invitation: {text}"));
-        let (address, hosts) = (&self.address, self.host_names());
+            .map(|text| format!(" Invitation: {}", display_address(text)));
+        let (address, hosts) = (display_address(&self.address), self.host_names());
         format!(
             "Address {address}, hosted by {hosts}.{}",
             invitation.unwrap_or_default()

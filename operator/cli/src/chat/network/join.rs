@@ -10,7 +10,7 @@ use crate::failure::Outcome;
 use crate::terminal::Terminal;
 use tim_client::encryption::{DeviceStore, RecoveryKey};
 use tim_client::messenger::ConversationList;
-use tim_client::network::{Hosting, Join, JoinMode};
+use tim_client::network::{Hosting, Join, JoinMode, display_address};
 use tim_client::wire::extension::{TimRequest, op};
 use tim_client::{Client, Confirm};
 
@@ -78,7 +78,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
 
 /// An active host has copied all conversations that it lists.
 async fn describe_copy(client: &Client, document: &NetworkDocument) -> Outcome<String> {
-    let mut list = ConversationList::default();
+    let mut list = ConversationList::including_hidden();
     client.sync_conversations(&mut list).await.map_err(failed)?;
     let (hosts, count) = (document.host_names(), list.items().len());
     Ok(format!(
@@ -106,6 +106,7 @@ async fn choose_key(
         }
         (Some(key), _) => return Ok((key, mode)),
         (None, Some(address)) if arguments.new => {
+            let address = display_address(address);
             return Err(failed(format!("this account already has the address {address}"))
                 .remedy("use another account for a new address"));
         }
@@ -165,6 +166,7 @@ async fn check_intent(
         failed("this machine has no keys for the address, so its earlier messages would become unreadable")
             .remedy("run this on one of its devices, or add --from-export FILE or --without-history")
     } else {
+        let address = display_address(address);
         failed(format!("{path} is the key of {address}, which another cluster hosts")).remedy(format!(
             "to add this cluster as a standby, pass --recovery-file {path}; for a separate address, pass --new \
              --recovery-file OTHER_FILE"
