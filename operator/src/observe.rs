@@ -77,6 +77,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
     };
     let databases = desired.add_databases(&usage, &snapshot.databases);
     let federation = desired.add_federation(cluster, &snapshot.load_balancers(), &snapshot.neighbours);
+    desired.follow_directory(cluster, &nodes);
     let observed = Observed {
         now: Timestamp::now(),
         default_image,

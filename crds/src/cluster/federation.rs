@@ -78,7 +78,7 @@ pub struct BootstrapPeer {
 }
 
 /// Advertised addresses. Each defaults to the load balancer of the listener's Service, or else to the Service's DNS
-/// name. `tim up` uses the first node's loopback address.
+/// name. `tim up` uses the loopback address of the node that runs the directory.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Advertise {

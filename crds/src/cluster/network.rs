@@ -85,7 +85,7 @@ pub enum ListenerName {
     Admin,
     /// Replication traffic from other data centres or federated clusters.
     Border,
-    /// Kademlia traffic from federated clusters. Only the first node serves it.
+    /// Kademlia traffic from federated clusters. One node at a time serves it.
     Directory,
 }
 

@@ -58,7 +58,7 @@ pub(super) fn render() -> String {
         ),
         (
             listeners.directory.port(),
-            "TCP: libp2p Kademlia, only on the first node and when `federation.network` is set",
+            "TCP: libp2p Kademlia, only on the node that runs the directory, when `federation.network` is set",
             "directories of federated clusters",
             "always mutual TLS with the clusters' federation keys",
         ),

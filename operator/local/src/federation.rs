@@ -13,7 +13,7 @@ use tim_plan::federation::{Resolved, client_url, resolve};
 
 const LOOPBACK: &str = "127.0.0.1/32";
 
-/// Resolves `spec.federation` and writes the settings file. `ports` are those of the first node.
+/// Resolves `spec.federation` and writes the settings file. `ports` are the ones to advertise.
 pub(crate) fn write_settings(
     directory: &LocalDirectory,
     cluster: &TimCluster,

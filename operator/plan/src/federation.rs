@@ -6,10 +6,10 @@ use tim_crds::{
     TimCluster,
     cluster::{Advertise, Federation, ListenerName},
 };
-use tim_federation::{ClusterId, Ed25519Key, Signer as _};
+use tim_federation::KeyFile;
 use zeroize::Zeroizing;
 
-use crate::trust::decode_keys;
+use crate::observed::Node;
 
 /// Name of the configuration file with the settings that nodes reload.
 pub const SETTINGS_FILE: &str = "federation.toml";
@@ -29,9 +29,27 @@ pub struct Resolved {
 pub fn cluster_id(key_file: &[u8]) -> Option<String> {
     // A backup that PowerShell has written is UTF-16.
     let text = Zeroizing::new(tim_config::text::decode(key_file.to_vec()).ok()?);
-    let keys = decode_keys(text.as_bytes()).filter(|keys| keys.len() == 1)?;
-    let key = Ed25519Key::from_seed(keys.first()?.as_slice().try_into().ok()?);
-    Some(ClusterId(key.public_key()).to_string())
+    Some(KeyFile::parse(&text).ok()?.cluster().to_string())
+}
+
+/// Returns the node that reports running the directory. During a takeover two may, and the first node has precedence.
+pub fn directory_node(nodes: &[Node]) -> Option<&Node> {
+    let serves = |node: &&Node| {
+        node.report
+            .as_ref()
+            .is_some_and(|report| report.directory_peers.is_some())
+    };
+    nodes
+        .iter()
+        .filter(serves)
+        .max_by_key(|node| (node.ordinal == 0, node.ordinal))
+}
+
+/// Returns the ordinal for the directory's Service: that of [`directory_node`], or else the one that the nodes will elect.
+pub fn directory_ordinal(nodes: &[Node]) -> u32 {
+    let ready = nodes.iter().filter(|node| node.ready);
+    let next = ready.max_by_key(|node| (node.ordinal == 0, node.ordinal));
+    directory_node(nodes).or(next).map_or(0, |node| node.ordinal)
 }
 
 /// Returns the URL of the cluster's client listener at `HOST:PORT`.

@@ -33,10 +33,10 @@ use crate::{
     action::ObjectId,
     common_metadata,
     databases::Usage,
-    federation::{Resolved, resolve},
+    federation::{Resolved, directory_ordinal, resolve},
     intent::{Intent, config_hashes, hash},
     names,
-    observed::Dsn,
+    observed::{Dsn, Node},
 };
 pub use databases::{DatabaseSecrets, SecretData};
 
@@ -171,6 +171,20 @@ impl Desired {
             self.objects.insert(id_of(&secret), sealed(cluster, secret));
         }
         resolved
+    }
+
+    /// Points the directory's Service at the node that runs the directory.
+    pub fn follow_directory(&mut self, cluster: &TimCluster, nodes: &[Node]) {
+        let name = cluster.metadata.name.as_deref().unwrap_or_default();
+        let (id, ordinal) = (
+            ObjectId::new("Service", names::directory_service(name)),
+            directory_ordinal(nodes),
+        );
+        // It already selects the first node, and its hash must not change for a healthy cluster.
+        if let Some(service) = self.objects.get_mut(&id).filter(|_| ordinal != 0) {
+            services::select_pod(service, names::node(name, ordinal));
+            *service = sealed(cluster, service.take());
+        }
     }
 
     /// Why some object cannot be made of the spec; for [`crate::Observed::config_problem`].

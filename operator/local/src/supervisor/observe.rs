@@ -2,6 +2,7 @@
 
 use super::{Supervisor, SupervisorError};
 use crate::certificates;
+use crate::node_record::Ports;
 use crate::poller::Answer;
 use crate::runner::Managed;
 use crate::workload::WorkloadRecord;
@@ -13,7 +14,7 @@ use tim_crds::TimCluster;
 use tim_crds::cluster::{Listener, ListenerName};
 use tim_plan::control_api;
 use tim_plan::databases::Usage;
-use tim_plan::federation::Resolved;
+use tim_plan::federation::{Resolved, directory_node};
 use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, Trouble};
 
 /// An answer older than this says nothing about now.
@@ -105,6 +106,16 @@ impl Supervisor {
             });
             cluster.spec.listeners.extend(required);
         }
+        // Nothing balances the load here, so other clusters connect to the node that runs the directory.
+        let nodes = Vec::from_iter(self.runner.nodes().filter_map(|node| self.observe_node(node)));
+        let standby = directory_node(&nodes).filter(|node| node.ordinal != 0);
+        let ports = match standby.and_then(|node| self.runner.node(&node.name)) {
+            Some(node) => Ports {
+                client: ports.client,
+                ..node.record.ports
+            },
+            None => ports,
+        };
         Ok(federation::write_settings(directory, cluster, ports)?)
     }
 

@@ -71,14 +71,18 @@ pub(super) fn border(source: &Source<'_>) -> Option<Value> {
     Some(service)
 }
 
-/// For the directory on the first node. It includes the unready pod, because a peer dials back as soon as the node
+/// For the directory, on the first node until [`select_pod`] changes that. It includes the unready pod, because a peer dials back as soon as the node
 /// connects to it.
 pub(super) fn directory(source: &Source<'_>) -> Option<Value> {
     let name = names::directory_service(&source.intent.name);
     let mut service = between_clusters(source, &name, ListenerName::Directory)?;
-    service["spec"]["selector"][POD_NAME_LABEL] = names::node(&source.intent.name, 0).into();
+    select_pod(&mut service, names::node(&source.intent.name, 0));
     service["spec"]["publishNotReadyAddresses"] = true.into();
     Some(service)
+}
+
+pub(super) fn select_pod(service: &mut Value, pod: String) {
+    service["spec"]["selector"][POD_NAME_LABEL] = pod.into();
 }
 
 fn between_clusters(source: &Source<'_>, name: &str, listener: ListenerName) -> Option<Value> {

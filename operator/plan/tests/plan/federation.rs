@@ -291,3 +291,36 @@ fn condition_follows_the_directory_and_leaves_readiness_alone() -> anyhow::Resul
     }
     Ok(())
 }
+
+#[test]
+fn directory_service_follows_the_node_that_runs_the_directory() {
+    let mut observed = running(json!({"network": "example"}));
+    assert!(observed.nodes.len() >= 3);
+    let last = observed.nodes.len() - 1;
+    let (first, id) = (
+        desired(&observed.cluster, "tim:1", &BTreeMap::new()),
+        ObjectId::new("Service", "chat-directory"),
+    );
+    for (is_first_ready, serving, expected) in [
+        (true, vec![0], 0),
+        (true, vec![], 0),
+        (false, vec![], last),
+        (false, vec![1], 1),
+        (true, vec![1], 1),
+        (true, vec![0, 1], 0),
+    ] {
+        observed.nodes[0].ready = is_first_ready;
+        for (index, node) in observed.nodes.iter_mut().enumerate() {
+            node.report.as_mut().unwrap().directory_peers = serving.contains(&index).then_some(0);
+        }
+        let mut made = first.clone();
+        made.follow_directory(&observed.cluster, &observed.nodes);
+        let selector = spec_of(&made, "Service", "chat-directory")["selector"].take();
+        assert_eq!(
+            selector["statefulset.kubernetes.io/pod-name"],
+            format!("chat-{expected}")
+        );
+        assert_eq!(made.hashes()[&id] == first.hashes()[&id], expected == 0);
+        assert_eq!(made.workload_hash(), first.workload_hash());
+    }
+}
