@@ -9,9 +9,11 @@
 
 mod address;
 mod admit;
+mod cluster_key;
 mod commit;
 mod error;
 mod event;
+mod expiry;
 mod holders;
 mod join;
 mod quota;
@@ -20,6 +22,7 @@ mod restate;
 mod rings;
 mod rules;
 mod signature;
+mod storage;
 mod submission;
 #[cfg(test)]
 mod tests;
@@ -27,9 +30,11 @@ mod unsolicited;
 
 pub use address::{Address, ClusterId, Conversation, RoomName};
 pub use admit::{Admission, Admitted, Context, MAX_CLOCK_LEAD_NS, MAX_OPEN_REQUESTS, Void, may_hold};
+pub use cluster_key::{KeyCertificate, KeyFile, KeyFileError, KeyProof, KeyRefusal};
 pub use commit::{Additions, Identity, Logged, MAX_HEADS, MessageGroup};
 pub use error::Error;
 pub use event::{Body, Erasure, Header, MAX_EVENT_BYTES, Scope, Transfer, initial_state};
+pub use expiry::OWED_FOR_NS;
 pub use holders::{Holders, Participant};
 pub use join::JoinProof;
 pub use quota::{Limits, OverQuota, Peer, Quotas};
@@ -38,5 +43,6 @@ pub use restate::Restate;
 pub use rings::Rings;
 pub use rules::{Check, Event, Rules};
 pub use signature::{Ed25519, Ed25519Key, Network, Signer, Verifier};
+pub use storage::{Full, Ledger, Payer, Source, StorageLimits, StorageQuota, StorageUsage};
 pub use submission::{Arrival, mark_local, presented_accounts, restatement, twin_group};
 pub use unsolicited::{MAX_UNSOLICITED_BYTES, MAX_UNSOLICITED_EVENTS};

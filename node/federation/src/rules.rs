@@ -200,6 +200,7 @@ impl<'a> Rules<'a> {
                 None
             }
             Body::Erased(erasure) => Some(self.verify_erasure(erasure)?),
+            Body::Expired(target) => self.verify_expiry(&header, target.as_deref()).map(|()| None)?,
         };
         Ok(Event {
             id,
@@ -210,7 +211,7 @@ impl<'a> Rules<'a> {
         })
     }
 
-    fn verify_header(&self, bytes: &[u8]) -> Result<(EventRef, Header), Error> {
+    pub(crate) fn verify_header(&self, bytes: &[u8]) -> Result<(EventRef, Header), Error> {
         // A proof of erasure holds three headers, and must fit into one event.
         self.require(
             Check::Size,

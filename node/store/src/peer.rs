@@ -1,11 +1,11 @@
-//! Other clusters of the network: their newest records, and the directory's peers for the next start.
+//! Other clusters of the network: their newest records and keys, and the directory's peers for the next start.
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tim_core::id::Epoch;
 use tim_core::placement;
-use tim_federation::{ClusterId, ClusterRecord, Signed};
+use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Signed};
 
+use crate::contents::Fields;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -25,10 +25,22 @@ pub struct Peer {
     pub record: Option<Signed<ClusterRecord>>,
     /// Whether it hosts a contact of a local address, and therefore has a quota of its own.
     pub is_known: bool,
+    /// The newest certificate of its link key, which pins its root key. Set it only from feature level 3 on.
+    pub key: Option<KeyCertificate>,
 }
 
-/// The stored record and [`Peer::is_known`].
-type Contents = (Option<Vec<u8>>, bool);
+/// The stored record, [`Peer::is_known`] and the stored certificate. A row without a certificate has only the first two.
+type Contents = (Option<Vec<u8>>, bool, Option<Vec<u8>>);
+
+type Decode<T> = fn(Fields<'_>) -> postcard::Result<T>;
+
+fn decode_peer(mut fields: Fields<'_>) -> postcard::Result<Contents> {
+    Ok((fields.required()?, fields.required()?, fields.added()?))
+}
+
+fn decode_directory_peers(mut fields: Fields<'_>) -> postcard::Result<Vec<String>> {
+    fields.required()
+}
 
 fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
@@ -44,10 +56,10 @@ impl Database {
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn peer(&self, epoch: Epoch, cluster: &ClusterId) -> Result<Peer, StoreError> {
-        self.peer_of(self.read_peer_row(epoch, &cluster.0).await?)
+        self.peer_of(cluster, self.read_peer_row(epoch, &cluster.0, decode_peer).await?)
     }
 
-    /// Merges what was learnt about a cluster: the newer record wins, and a known cluster stays known. Returns the result.
+    /// Merges the newer record of a cluster's identity key, and whether it is known. The certificate stays. Returns the result.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
@@ -57,21 +69,41 @@ impl Database {
         cluster: &ClusterId,
         learnt: &Peer,
     ) -> Result<Peer, StoreError> {
+        let merge = |row: &mut Peer| {
+            if let Some(new) = &learnt.record
+                && new.replaces(row.record.as_ref(), *cluster)
+            {
+                row.record = Some(new.clone());
+            }
+            row.is_known |= learnt.is_known;
+        };
+        self.change_peer(epoch, cluster, &merge).await
+    }
+
+    /// Changes a cluster's row under its lock, and returns the result. `change` may run several times.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn change_peer(
+        &self,
+        epoch: Epoch,
+        cluster: &ClusterId,
+        change: &(dyn Fn(&mut Peer) + Send + Sync),
+    ) -> Result<Peer, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
-                transaction.admit_one(&cluster.0, epoch, Access::Write).await?;
-                let (contents, version) = transaction.peer_row(&cluster.0, transaction.row_lock()).await?;
-                let before = self.peer_of(contents)?;
-                let newer = learnt.record.as_ref();
-                let newer =
-                    newer.filter(|new| new.cluster == *cluster && new.supersedes(before.record.as_ref()));
-                let after = Peer {
-                    record: newer.or(before.record.as_ref()).cloned(),
-                    is_known: before.is_known || learnt.is_known,
-                };
+                let (id, lock) = (&cluster.0, transaction.row_lock());
+                transaction.admit_one(id, epoch, Access::Write).await?;
+                let (contents, version) = transaction.peer_row(id, lock, decode_peer).await?;
+                let before = self.peer_of(cluster, contents)?;
+                let mut after = before.clone();
+                change(&mut after);
                 if after != before {
-                    let contents: Contents = (after.record.as_ref().map(Signed::to_stored), after.is_known);
-                    transaction.write_peer_row(&cluster.0, &contents, version).await?;
+                    let first = (after.record.as_ref().map(Signed::to_stored), after.is_known);
+                    match after.key.as_ref().map(|key| key.record().to_stored()) {
+                        None => transaction.write_peer_row(id, &first, version).await?,
+                        key => transaction.write_peer_row(id, &(first, key), version).await?,
+                    }
                 }
                 Ok((transaction, after))
             })
@@ -84,7 +116,8 @@ impl Database {
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn directory_peers(&self, epoch: Epoch) -> Result<Vec<String>, StoreError> {
-        self.read_peer_row(epoch, DIRECTORY_PEERS_ID).await
+        self.read_peer_row(epoch, DIRECTORY_PEERS_ID, decode_directory_peers)
+            .await
     }
 
     /// Replaces the addresses of the directory's peers.
@@ -96,8 +129,9 @@ impl Database {
             Box::pin(async move {
                 let id = DIRECTORY_PEERS_ID;
                 transaction.admit_one(id, epoch, Access::Write).await?;
-                let (before, version): (Vec<String>, _) =
-                    transaction.peer_row(id, transaction.row_lock()).await?;
+                let (before, version) = transaction
+                    .peer_row(id, transaction.row_lock(), decode_directory_peers)
+                    .await?;
                 if before != peers {
                     transaction.write_peer_row(id, &peers, version).await?;
                 }
@@ -107,33 +141,40 @@ impl Database {
         .await
     }
 
-    async fn read_peer_row<T>(&self, epoch: Epoch, id: &[u8]) -> Result<T, StoreError>
+    async fn read_peer_row<T>(&self, epoch: Epoch, id: &[u8], decode: Decode<T>) -> Result<T, StoreError>
     where
-        T: DeserializeOwned + Default + Send + 'static,
+        T: Default + Send + 'static,
     {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
                 transaction.admit_one(id, epoch, Access::Read).await?;
-                let (contents, _) = transaction.peer_row::<T>(id, "").await?;
+                let (contents, _) = transaction.peer_row(id, "", decode).await?;
                 Ok((transaction, contents))
             })
         })
         .await
     }
 
-    fn peer_of(&self, (record, is_known): Contents) -> Result<Peer, StoreError> {
+    fn peer_of(&self, cluster: &ClusterId, (record, is_known, key): Contents) -> Result<Peer, StoreError> {
         let record = record.as_deref().map(Signed::from_stored).transpose();
         let record = record.map_err(|_| self.undecodable(&PEER))?;
-        Ok(Peer { record, is_known })
+        let key = key.map(|key| KeyCertificate::of(*cluster, Signed::from_stored(&key)?));
+        let key = key.transpose().map_err(|_| self.undecodable(&PEER))?;
+        Ok(Peer {
+            record,
+            is_known,
+            key,
+        })
     }
 }
 
 impl Transaction {
     /// Returns a row's contents and version, or the default and 0.
-    async fn peer_row<T: DeserializeOwned + Default>(
+    async fn peer_row<T: Default>(
         &self,
         id: &[u8],
         lock: &str,
+        decode: Decode<T>,
     ) -> Result<(T, i64), StoreError> {
         let key = self.database.keys().peer_cluster(id);
         let text = format!("SELECT sealed, version FROM tim_peer WHERE slot = ? AND peer = ?{lock}");
@@ -144,7 +185,8 @@ impl Transaction {
         };
         let error = |error| self.database.error(error);
         let sealed = row.try_get_by_index(0).map_err(error)?;
-        let contents = self.database.decrypt(place(&[&key]), sealed)?;
+        let plain = self.database.open_sealed(place(&[&key]), sealed)?;
+        let contents = decode(Fields(&plain)).map_err(|_| self.database.undecodable(&PEER))?;
         Ok((contents, row.try_get_by_index(1).map_err(error)?))
     }
 

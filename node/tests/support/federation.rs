@@ -35,6 +35,10 @@ pub struct Settings {
     pub private_networks: Vec<&'static str>,
     /// Whether the border and the bootstrap peers are named `localhost` instead of `127.0.0.1`.
     pub uses_dns: bool,
+    /// Whether other clusters connect through the proxy, which has no link keys, or to the first node.
+    pub uses_proxy: bool,
+    /// Pairs of a cluster and its root key.
+    pub root_keys: Vec<(ClusterId, ClusterId)>,
     /// Lines of `[federation.limits]`. They take effect at the next start.
     pub limits: String,
 }
@@ -118,6 +122,8 @@ impl Federation {
                 deny: Vec::new(),
                 private_networks: vec!["127.0.0.1/32"],
                 uses_dns: false,
+                uses_proxy: true,
+                root_keys: Vec::new(),
                 limits: String::new(),
             },
             cluster,
@@ -159,16 +165,22 @@ impl Federation {
             format!("/{protocol}/{host}/tcp/{port}/p2p/{}", self.id(*peer))
         };
         let ids = |ids: &[ClusterId]| Vec::from_iter(ids.iter().map(ToString::to_string));
+        let pair = |(cluster, root): &(ClusterId, ClusterId)| format!("{cluster}={root}");
+        let border_port = match settings.uses_proxy {
+            true => proxy.port(),
+            false => cluster.nodes[0].border_port,
+        };
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
-             private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
+             root_keys = {:?}\nprivate_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
              [federation.limits]\n{}\n",
             cluster.directory.path().join("federation.key"),
             Vec::from_iter(settings.bootstrap.iter().map(peer)),
             ids(&settings.allow),
             ids(&settings.deny),
+            Vec::from_iter(settings.root_keys.iter().map(pair)),
             settings.private_networks,
-            proxy.port(),
+            border_port,
             cluster.client_url(0),
             settings.limits,
         );
@@ -306,6 +318,11 @@ impl Federation {
             .send_replace(mode);
     }
 
+    /// Flips a bit where `pattern` next occurs in a response of `to` to `from`.
+    pub fn damage(&self, from: usize, to: usize, pattern: &[u8]) {
+        *self.links.between(self.id(from), self.id(to)).damaged.lock() = pattern.to_vec();
+    }
+
     /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the responses.
     pub fn traffic(&self, from: usize, to: usize) -> Vec<u8> {
         self.links
@@ -317,11 +334,15 @@ impl Federation {
 
     /// Connects to a cluster's first running node as the cluster with this seed, bypassing the proxy.
     pub async fn dial(&self, seed: [u8; 32], site: usize) -> io::Result<Channel> {
+        self.dial_as(&Identity::new(NETWORK, &seed)?, site).await
+    }
+
+    /// As [`Self::dial`], for a cluster that may have a link key.
+    pub async fn dial_as(&self, identity: &Identity, site: usize) -> io::Result<Channel> {
         let port = self[site].nodes[self.running(site)[0]].border_port;
         let stream = TcpStream::connect(("127.0.0.1", port)).await?;
         stream.set_nodelay(true)?;
-        let identity = Identity::new(NETWORK, &seed)?;
-        open_channel(identity.connect(self.id(site), stream).await?).await
+        open_channel(identity.connect(self.id(site), stream).await?.1).await
     }
 
     fn running(&self, site: usize) -> Vec<usize> {

@@ -64,6 +64,10 @@ pub trait Target: Send + Sync {
     async fn storage_key(&self, cluster: &str) -> Outcome<Option<StorageKeyStatus>>;
     /// Sets or removes the annotation that requests a generation of the storage key.
     async fn request_storage_key(&self, cluster: &str, generation: Option<u32>) -> Outcome<()>;
+    /// Reads the cluster's federation key file.
+    async fn cluster_key(&self, cluster: &str) -> Outcome<Option<Vec<u8>>>;
+    /// Replaces that file, unless it is no longer `old`. Returns whether it did.
+    async fn replace_cluster_key(&self, cluster: &str, old: &[u8], new: &[u8]) -> Outcome<bool>;
     /// Refuses if nobody would carry a change out.
     async fn check_changeable(&self, cluster: &str) -> Outcome<()>;
     /// What [`Target::scale`] would send, for people to see beforehand; nothing where nothing is sent.

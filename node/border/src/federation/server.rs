@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
-use tim_node_network::{Error, LinkStream, Network, WINDOW_BYTES};
+use tim_node_network::{LinkStream, Network, WINDOW_BYTES};
 use tim_telemetry::{names, observe_u64};
 use tim_trust::links::PeerStream;
 use tokio::net::{TcpListener, TcpStream};
@@ -30,8 +30,6 @@ use tower::{Service, ServiceExt as _};
 /// Further connections wait in the listen queue.
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// After this, a cluster whose row could not be read counts as unknown.
-const QUOTA_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const CALLS_PER_CONNECTION_MAX: u32 = 64;
@@ -90,13 +88,10 @@ async fn accept(
     }
     let stream = stream?;
     stream.set_nodelay(true)?;
-    let (cluster, stream) = timeout(HANDSHAKE_TIMEOUT, network.identity().accept(stream)).await??;
-    if !network.permits(cluster) {
-        return Err(io::Error::other(Error::Denied(cluster)));
-    }
-    let _ = timeout(QUOTA_TIMEOUT, network.load_quota(cluster)).await;
-    let connection = connections.admit(cluster);
-    let stream = LinkStream::inbound(&network, cluster, stream, connection.closed.clone());
+    let (remote, stream) = timeout(HANDSHAKE_TIMEOUT, network.identity().accept(stream)).await??;
+    network.admit(&remote).await.map_err(io::Error::other)?;
+    let connection = connections.admit(remote.cluster);
+    let stream = LinkStream::inbound(&network, &remote, stream, connection.closed.clone());
     Ok(PeerStream::new(stream, connection, ()))
 }
 

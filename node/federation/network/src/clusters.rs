@@ -8,11 +8,11 @@ use futures::FutureExt as _;
 use lru::LruCache;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_federation::{ClusterId, ClusterRecord, Record as _, Signed, next_version};
+use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Record as _, Signed, next_version};
 use tim_node_runtime::clock;
+use tim_store::Peer;
 
 const OFFERED_MAX: usize = 4_096;
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -21,7 +21,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 type Record = Signed<ClusterRecord>;
 
 pub(crate) struct State {
-    own: Mutex<Option<Record>>,
     /// Records that peers have presented. Cluster IDs cost nothing, so these are stored only once they are needed.
     offered: Mutex<LruCache<ClusterId, Record>>,
 }
@@ -29,7 +28,6 @@ pub(crate) struct State {
 impl Default for State {
     fn default() -> Self {
         Self {
-            own: Mutex::default(),
             offered: cache(OFFERED_MAX),
         }
     }
@@ -38,7 +36,7 @@ impl Default for State {
 impl Network {
     /// Returns this cluster's record, once the directory node has signed one.
     pub fn own_record(&self) -> Option<Record> {
-        self.clusters.own.lock().clone()
+        self.identity.record.lock().clone()
     }
 
     /// Returns the bytes of [`Self::own_record`], or none.
@@ -68,25 +66,30 @@ impl Network {
         Ok(self.runtime.databases.peer(&cluster).boxed().await?.record)
     }
 
-    /// Takes the record that a cluster presents. Empty bytes are ignored.
+    /// Takes the record that a cluster presents. Empty bytes are ignored, and so is the record of its identity key once it has a link key.
     pub async fn learn_cluster(&self, cluster: ClusterId, bytes: &[u8]) -> Result<(), Error> {
         if bytes.is_empty() || cluster == self.id() {
             return Ok(());
         }
         let record = Record::verify(self.scheme(), bytes)?;
-        if record.cluster != cluster {
+        let row = self.runtime.databases.peer(&cluster).boxed().await?;
+        let signer = self.signer(cluster, &row);
+        if ![cluster, signer].contains(&record.cluster) {
             return Err(tim_federation::Error::Record("it belongs to another cluster").into());
         }
-        let row = self.runtime.databases.peer(&cluster).boxed().await?;
-        if !record.supersedes(row.record.as_ref()) {
+        if !record.replaces(row.record.as_ref(), signer) {
             return Ok(());
         }
         if row.record.is_some() || row.is_known {
-            self.store_cluster(&record).await?;
+            self.store_peer(cluster, Some(&record)).await?;
         } else {
-            self.offer_cluster(record);
+            self.offer_cluster(cluster, record);
         }
         Ok(())
+    }
+
+    fn signer(&self, cluster: ClusterId, row: &Peer) -> ClusterId {
+        KeyCertificate::signer(cluster, self.key_for_row(cluster, row).as_ref())
     }
 
     /// Handles a cluster's `Hello`, which also shows that it is up.
@@ -97,10 +100,11 @@ impl Network {
         Ok(())
     }
 
-    pub(crate) fn offer_cluster(&self, record: Record) {
+    pub(crate) fn offer_cluster(&self, cluster: ClusterId, record: Record) {
+        let signer = self.signer(cluster, &Peer::default());
         let mut offered = self.clusters.offered.lock();
-        if record.cluster != self.id() && record.supersedes(offered.peek(&record.cluster)) {
-            offered.put(record.cluster, record);
+        if cluster != self.id() && record.replaces(offered.peek(&cluster), signer) {
+            offered.put(cluster, record);
         }
     }
 
@@ -108,7 +112,7 @@ impl Network {
     pub(crate) async fn store_offered(&self, cluster: ClusterId) -> Result<(), Error> {
         let offered = self.clusters.offered.lock().peek(&cluster).cloned();
         if let Some(record) = offered {
-            self.store_cluster(&record).await?;
+            self.store_peer(cluster, Some(&record)).await?;
             let mut offered = self.clusters.offered.lock();
             if offered.peek(&cluster) == Some(&record) {
                 offered.pop(&cluster);
@@ -119,20 +123,31 @@ impl Network {
 
     /// Queries the directory, and returns the newer of its record and the stored one.
     pub(crate) async fn find_cluster(&self, cluster: ClusterId) -> Result<Option<Record>, Error> {
-        match self.find::<ClusterRecord>(Key::Cluster(cluster)).await? {
-            Some(record) => self.store_cluster(&record).await,
+        let row = self.runtime.databases.peer(&cluster).boxed().await?;
+        match self
+            .find::<ClusterRecord>(Key::Cluster(self.signer(cluster, &row)))
+            .await?
+        {
+            Some(record) => Ok(self.store_peer(cluster, Some(&record)).await?.record),
             None => Ok(None),
         }
     }
 
-    async fn store_cluster(&self, record: &Record) -> Result<Option<Record>, Error> {
-        Ok(self
-            .runtime
-            .databases
-            .put_cluster_record(record)
-            .boxed()
-            .await?
-            .record)
+    /// Stores a cluster's newest key certificate, and a record if that key has signed it and no newer one.
+    pub(crate) async fn store_peer(
+        &self,
+        cluster: ClusterId,
+        record: Option<&Record>,
+    ) -> Result<Peer, Error> {
+        let merge = |row: &mut Peer| {
+            let key = self.key_for_row(cluster, row);
+            let signer = KeyCertificate::signer(cluster, key.as_ref());
+            if let Some(record) = record.filter(|record| record.replaces(row.record.as_ref(), signer)) {
+                row.record = Some(record.clone());
+            }
+            row.key = key.or(row.key.take());
+        };
+        Ok(self.runtime.databases.change_peer(&cluster, &merge).await?)
     }
 
     /// Signs and stores a new version of this cluster's record. Only the directory node does.
@@ -155,7 +170,7 @@ impl Network {
         let record = Record::verify(self.scheme(), &bytes)
             .map_err(|error| Report::new(&causes::CLUSTER_NOT_ADVERTISED, error.to_string()))?;
         databases.put_cluster_record(&record).boxed().await?;
-        *self.clusters.own.lock() = Some(record.clone());
+        *self.identity.record.lock() = Some(record.clone());
         Ok(record)
     }
 
@@ -183,15 +198,15 @@ impl Network {
         }
     }
 
-    /// Reads the record that the directory node has stored.
-    pub(crate) async fn follow_own_record(self: Arc<Self>) {
+    /// Reads the record that the directory node has stored. Never returns.
+    pub(crate) async fn follow_own_record(&self) {
         let cluster = self.id();
         loop {
             // The database's own report shows a failure.
             if let Ok(row) = self.runtime.databases.peer(&cluster).boxed().await {
-                *self.clusters.own.lock() = row.record;
+                *self.identity.record.lock() = row.record;
             }
-            let has_record = self.clusters.own.lock().is_some();
+            let has_record = self.identity.record.lock().is_some();
             tokio::time::sleep(if has_record {
                 POLL_INTERVAL
             } else {

@@ -1,5 +1,6 @@
-//! Access to the Kademlia directory. One node runs it, and the others forward their calls to that node.
+//! Access to the Kademlia directory. One elected node runs it, and the others forward their calls to that node.
 
+mod election;
 mod publishing;
 mod server;
 mod service;
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tim_directory::Directory;
 use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, Record, Signed};
@@ -67,6 +69,7 @@ fn version_of(network: tim_federation::Network<'_>, key: &[u8], value: &[u8]) ->
 
 #[derive(Default)]
 pub(crate) struct State {
+    is_serving: AtomicBool,
     /// Present on the directory node while the directory runs.
     running: watch::Sender<Option<Directory>>,
     /// Changes that the directory has not received yet. `None` ends an address's publication.
@@ -83,6 +86,11 @@ impl State {
         Some(current)
     }
 
+    /// Whether this node is the directory node, even if the directory is restarting.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.is_serving.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn count_pending(&self) -> usize {
         self.pending.lock().len()
     }
@@ -95,9 +103,9 @@ impl Network {
             return Err(Error::Inactive);
         }
         let mut span = Span::root(&names::DIRECTORY_FIND, Kind::Client);
-        let value = match self.listening.directory {
-            Some(_) => self.find_here(key).boxed().await,
-            None => self.find_at_directory_node(key).boxed().await,
+        let value = match self.is_elected() {
+            true => self.find_here(key).boxed().await,
+            false => self.find_at_directory_node(key).boxed().await,
         };
         if value.is_err() {
             span.fail("lookup_failed");
@@ -148,15 +156,12 @@ impl Network {
 
     async fn directory_node(&self) -> Result<DirectoryClient<Channel>, String> {
         let down = || "the directory node is down; retry later".to_owned();
-        let (members, config) = (
-            self.runtime.members.borrow().clone(),
-            &self.runtime.config.federation,
-        );
-        let name = members
-            .nodes()
-            .keys()
-            .find(|name| config.is_directory_node(name.as_str()));
-        let link = self.runtime.peers.links().link(name.ok_or_else(down)?).await;
+        let link = self
+            .runtime
+            .peers
+            .links()
+            .link(&self.elected().ok_or_else(down)?)
+            .await;
         link.map(|link| link.directory()).map_err(|_| down())
     }
 }

@@ -231,7 +231,7 @@ impl Network {
             if let Ok(host) = Signed::<ClusterRecord>::verify(self.scheme(), bytes)
                 && record.hosts.contains(&host.cluster)
             {
-                self.offer_cluster(host);
+                self.offer_cluster(host.cluster, host);
             }
         }
         Ok(Some(record))

@@ -1,25 +1,32 @@
 //! The cluster's key, and mutual TLS with it.
 //!
 //! Each side presents a self-signed certificate. Only its Ed25519 key counts, and the handshake proves possession of it.
-//! The ALPN protocol name carries the protocol version and the network name.
+//! The ALPN protocol name carries the protocol version and the network name. If both sides know link keys, they then
+//! exchange the proofs of theirs.
+
+mod link_key;
+
+pub(crate) use link_key::LinkKey;
+pub use link_key::Remote;
 
 use crate::PROTOCOL_VERSION;
 use aws_lc_rs::signature::Ed25519KeyPair;
-use base64::Engine as _;
+use link_key::Bindings;
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName};
-use rustls::{ServerConfig, SignatureScheme};
+use rustls::{ConnectionCommon, ServerConfig, SignatureScheme};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
 use tim_catalogue::{Report, configuration};
 use tim_directory::Keypair;
-use tim_federation::{ClusterId, Ed25519Key, Signer as _};
+use tim_federation::{ClusterId, ClusterRecord, Ed25519, Ed25519Key, KeyFile, Network, Signed, Signer as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use zeroize::Zeroizing;
@@ -28,6 +35,8 @@ use zeroize::Zeroizing;
 const KEY_INFO_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
+/// Follows the version in the ALPN protocol of clusters that know link keys.
+const LINK_KEYS: &str = "+key";
 const OTHER_NETWORK: &str = "it has another network name or protocol version";
 
 /// A cluster's identity in one network.
@@ -36,6 +45,11 @@ pub struct Identity {
     pub(crate) id: ClusterId,
     pub(crate) key: Arc<Ed25519Key>,
     pub(crate) directory_key: Keypair,
+    pub(crate) link_key: Mutex<Option<Arc<LinkKey>>>,
+    /// The cluster's record, once a directory node has signed one.
+    pub(crate) record: Mutex<Option<Signed<ClusterRecord>>>,
+    /// The ALPN protocols in order of preference.
+    protocols: Vec<Vec<u8>>,
     certificate: CertificateDer<'static>,
     private_key: PrivateKeyDer<'static>,
     provider: Arc<CryptoProvider>,
@@ -43,24 +57,21 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads the seed from a key file.
-    pub fn load(network: &str, file: &Path) -> Result<Self, Report> {
-        let load = || {
-            let seed = decode_seed(&Zeroizing::new(tim_config::text::read(file)?))?;
-            Self::new(network, &seed)
-        };
-        load().map_err(|error: io::Error| {
-            Report::new(
-                &configuration::UNREADABLE_FILE,
-                format!("{}: {error}", file.display()),
-            )
-            .with_remedy(
-                "put the cluster's federation key in this file; `openssl rand -base64 32` creates one",
-            )
-        })
+    /// Reads the keys from a key file.
+    pub fn load(network: &str, path: &Path) -> Result<Self, Report> {
+        let (file, link_key) = read_key_file(scheme(network), path)?;
+        let identity = Self::new(network, file.identity_seed()).map_err(|error| unreadable(path, &error))?;
+        *identity.link_key.lock() = link_key.map(Arc::new);
+        Ok(identity)
     }
 
+    /// Returns an identity without a link key.
     pub fn new(network: &str, seed: &[u8; 32]) -> io::Result<Self> {
+        let protocols = vec![protocol(network, LINK_KEYS), protocol(network, "")];
+        Self::with_protocols(network, seed, protocols)
+    }
+
+    fn with_protocols(network: &str, seed: &[u8; 32], protocols: Vec<Vec<u8>>) -> io::Result<Self> {
         let pair = Ed25519KeyPair::from_seed_unchecked(seed).map_err(io::Error::other)?;
         let document = pair.to_pkcs8v1().map_err(io::Error::other)?;
         let signer = rcgen::KeyPair::try_from(document.as_ref()).map_err(io::Error::other)?;
@@ -78,7 +89,7 @@ impl Identity {
             .with_client_cert_verifier(verifier)
             .with_single_cert(vec![certificate.clone()], private_key.clone_key())
             .map_err(io::Error::other)?;
-        config.alpn_protocols = protocols(network);
+        config.alpn_protocols.clone_from(&protocols);
         config.send_tls13_tickets = 0;
         let key = Arc::new(Ed25519Key::from_seed(seed));
         Ok(Self {
@@ -86,6 +97,9 @@ impl Identity {
             id: ClusterId(key.public_key()),
             key,
             directory_key: Keypair::ed25519_from_bytes(*seed).map_err(io::Error::other)?,
+            link_key: Mutex::default(),
+            record: Mutex::default(),
+            protocols,
             certificate,
             private_key,
             provider,
@@ -97,19 +111,23 @@ impl Identity {
         self.id
     }
 
+    pub(crate) fn scheme(&self) -> Network<'_> {
+        scheme(&self.network)
+    }
+
     /// Runs the server's side of the handshake, and returns the caller. It has no timeout.
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
-    ) -> io::Result<(ClusterId, server::TlsStream<S>)> {
-        let stream = Box::pin(self.acceptor.accept(stream)).await?;
+    ) -> io::Result<(Remote, server::TlsStream<S>)> {
+        let mut stream = Box::pin(self.acceptor.accept(stream)).await?;
         let (_, connection) = stream.get_ref();
-        if connection.alpn_protocol().is_none() {
-            return Err(io::Error::other(OTHER_NETWORK));
-        }
+        let bindings = self.bindings(connection, ["server", "client"])?;
         let certificate = connection.peer_certificates().and_then(<[_]>::first);
         let certificate = certificate.ok_or_else(|| io::Error::other("no certificate"))?;
-        Ok((cluster_of(certificate).map_err(io::Error::other)?, stream))
+        let caller = cluster_of(certificate).map_err(io::Error::other)?;
+        let remote = Box::pin(self.exchange_proofs(&mut stream, caller, bindings)).await?;
+        Ok((remote, stream))
     }
 
     /// Runs the client's side of the handshake, which fails unless the server is `peer`. It has no timeout.
@@ -117,15 +135,29 @@ impl Identity {
         &self,
         peer: ClusterId,
         stream: S,
-    ) -> io::Result<client::TlsStream<S>> {
+    ) -> io::Result<(Remote, client::TlsStream<S>)> {
         // An IP address sends no server name.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let connector = self.connector(peer).map_err(io::Error::other)?;
-        let stream = Box::pin(connector.connect(name, stream)).await.map_err(explain)?;
-        if stream.get_ref().1.alpn_protocol().is_none() {
-            return Err(io::Error::other(OTHER_NETWORK));
-        }
-        Ok(stream)
+        let mut stream = Box::pin(connector.connect(name, stream)).await.map_err(explain)?;
+        let bindings = self.bindings(stream.get_ref().1, ["client", "server"])?;
+        let remote = Box::pin(self.exchange_proofs(&mut stream, peer, bindings)).await?;
+        Ok((remote, stream))
+    }
+
+    /// Returns `None` if the negotiated protocol has no link keys.
+    fn bindings<D>(
+        &self,
+        connection: &ConnectionCommon<D>,
+        sides: [&str; 2],
+    ) -> io::Result<Option<Bindings>> {
+        let negotiated = connection
+            .alpn_protocol()
+            .ok_or_else(|| io::Error::other(OTHER_NETWORK))?;
+        let has_link_keys = negotiated == protocol(&self.network, LINK_KEYS);
+        has_link_keys
+            .then(|| Bindings::export(connection, sides))
+            .transpose()
     }
 
     fn connector(&self, peer: ClusterId) -> Result<TlsConnector, rustls::Error> {
@@ -138,20 +170,38 @@ impl Identity {
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(vec![self.certificate.clone()], self.private_key.clone_key())?;
-        config.alpn_protocols = protocols(&self.network);
+        config.alpn_protocols.clone_from(&self.protocols);
         Ok(TlsConnector::from(Arc::new(config)))
     }
 }
 
-fn decode_seed(text: &str) -> io::Result<Zeroizing<[u8; 32]>> {
-    let bytes = base64::engine::general_purpose::STANDARD.decode(text.trim());
-    let bytes = Zeroizing::new(bytes.map_err(|_| io::Error::other("not base64"))?);
-    let seed = <[u8; 32]>::try_from(bytes.as_slice()).map(Zeroizing::new);
-    seed.map_err(|_| io::Error::other(format!("{} bytes; expected 32", bytes.len())))
+fn scheme(name: &str) -> Network<'_> {
+    Network {
+        name,
+        verifier: &Ed25519,
+    }
 }
 
-fn protocols(network: &str) -> Vec<Vec<u8>> {
-    vec![format!("tim/{PROTOCOL_VERSION}/{network}").into_bytes()]
+pub(crate) fn read_key_file(network: Network<'_>, path: &Path) -> Result<(KeyFile, Option<LinkKey>), Report> {
+    let text = Zeroizing::new(tim_config::text::read(path).map_err(|error| unreadable(path, &error))?);
+    let file = KeyFile::parse(&text).map_err(|error| unreadable(path, &error))?;
+    let link_key = file.link_key(network).map_err(|error| unreadable(path, &error))?;
+    Ok((
+        file,
+        link_key.map(|(key, certificate)| LinkKey { key, certificate }),
+    ))
+}
+
+fn unreadable(path: &Path, error: &dyn std::error::Error) -> Report {
+    Report::new(
+        &configuration::UNREADABLE_FILE,
+        format!("{}: {error}", path.display()),
+    )
+    .with_remedy("put the cluster's federation key in this file; `openssl rand -base64 32` creates one")
+}
+
+fn protocol(network: &str, extension: &str) -> Vec<u8> {
+    format!("tim/{PROTOCOL_VERSION}{extension}/{network}").into_bytes()
 }
 
 fn explain(error: io::Error) -> io::Error {
@@ -272,6 +322,8 @@ impl ClientCertVerifier for KeyVerifier {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tim_federation::KeyCertificate;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     fn identity(network: &str, seed: u8) -> Identity {
         Identity::new(network, &[seed; 32]).unwrap()
@@ -286,7 +338,10 @@ mod tests {
         let (near, far) = tokio::io::duplex(1 << 16);
         let (connected, accepted) = tokio::join!(client.connect(expected, near), server.accept(far));
         let error = connected.err().map(|error| error.to_string());
-        (error.unwrap_or_default(), accepted.ok().map(|(caller, _)| caller))
+        (
+            error.unwrap_or_default(),
+            accepted.ok().map(|(caller, _)| caller.cluster),
+        )
     }
 
     #[tokio::test]
@@ -313,10 +368,36 @@ mod tests {
         }
     }
 
-    #[test]
-    fn malformed_key_is_refused_without_showing_it() {
-        for (text, expected) in [("se#cret", "not base64"), ("c2Vj\n", "3 bytes; expected 32")] {
-            assert_eq!(decode_seed(text).unwrap_err().to_string(), expected);
+    #[tokio::test]
+    async fn link_keys_are_proved_in_both_directions_except_to_version_0_2() {
+        let rotated = |seed: u8| {
+            let (identity, key) = (identity("one", seed), Ed25519Key::from_seed(&[seed + 10; 32]));
+            let (root, keys) = (
+                Ed25519Key::from_seed(&[9; 32]),
+                (identity.id, ClusterId(key.public_key())),
+            );
+            let certificate = KeyCertificate::issue(identity.scheme(), &root, keys, 1).unwrap();
+            *identity.link_key.lock() = Some(Arc::new(LinkKey { key, certificate }));
+            identity
+        };
+        let old = Identity::with_protocols("one", &[3; 32], vec![b"tim/1/one".to_vec()]).unwrap();
+        let (alpha, beta, plain) = (rotated(1), rotated(2), identity("one", 4));
+        for (client, server, has_proofs) in [
+            (&alpha, &beta, true),
+            (&plain, &beta, true),
+            (&alpha, &old, false),
+            (&old, &alpha, false),
+        ] {
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let joined = tokio::try_join!(client.connect(server.id, near), server.accept(far));
+            let ((callee, mut near), (caller, mut far)) = joined.unwrap();
+            for (remote, identity) in [(callee, server), (caller, client)] {
+                let expected = identity.key_certificate().filter(|_| has_proofs);
+                assert_eq!(remote.certificate(), expected.as_ref());
+            }
+            // Neither side has sent bytes that the other leaves unread.
+            tokio::try_join!(near.write_u8(7), far.write_u8(8)).unwrap();
+            assert_eq!(tokio::try_join!(near.read_u8(), far.read_u8()).unwrap(), (8, 7));
         }
     }
 }

@@ -12,6 +12,7 @@ mod directory;
 mod error;
 mod hosts;
 mod identity;
+mod keys;
 mod links;
 mod network;
 mod quota;
@@ -25,7 +26,7 @@ use async_recursion::async_recursion as boxed;
 
 pub use error::Error;
 pub use hosts::{ANNOUNCED_MAX, HostChange, Hosts};
-pub use identity::Identity;
+pub use identity::{Identity, Remote};
 pub use links::open_channel;
 pub use network::{Listening, Network};
 pub use status::Status;

@@ -190,17 +190,18 @@ impl Network {
     async fn connect(&self, cluster: ClusterId, address: &str) -> io::Result<Link> {
         let stream = connect_any(self.settings().dialable(address).await?).await?;
         stream.set_nodelay(true)?;
-        let stream = self.identity.connect(cluster, stream).await?;
+        let (remote, stream) = self.identity.connect(cluster, stream).await?;
+        self.admit(&remote).await.map_err(io::Error::other)?;
         let closed = CancellationToken::new();
-        let channel = open_channel(LinkStream::outbound(self, cluster, stream, closed.clone())).await?;
+        let channel = open_channel(LinkStream::outbound(self, &remote, stream, closed.clone())).await?;
         // TLS 1.3 finishes before the server has checked the caller, so only a response shows that it accepts the link.
         let request = HelloRequest {
             cluster_record: self.own_record_bytes(),
             unix_ms: tim_node_runtime::clock::wall_ms(),
         };
         let reply = records(channel.clone()).hello(request).await;
-        let reply =
-            reply.map_err(|_| io::Error::other("it closed the connection; it may deny this cluster"))?;
+        let reply = reply
+            .map_err(|_| io::Error::other("it closed the connection; it may deny this cluster or its key"))?;
         self.runtime
             .databases
             .event_clock

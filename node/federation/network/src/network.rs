@@ -6,7 +6,7 @@ use crate::quota::Usage;
 use crate::refresh::Refreshes;
 use crate::settings::Settings;
 use crate::status::Figures;
-use crate::{Identity, Invitation, Via, clusters, directory};
+use crate::{Identity, Invitation, Via, clusters, directory, keys};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use lru::LruCache;
@@ -18,7 +18,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::feature::Feature;
-use tim_federation::{Address, ClusterId, Ed25519, Ed25519Key};
+use tim_federation::{Address, ClusterId, Ed25519Key};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::board::{Effect, Place};
 use tokio::sync::{broadcast, watch};
@@ -32,7 +32,7 @@ const LEVEL_EXPECTED: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy)]
 pub struct Listening {
     pub border: SocketAddr,
-    /// Present on the directory node.
+    /// Present on the node that is the first choice for the directory.
     pub directory: Option<SocketAddr>,
 }
 
@@ -46,6 +46,7 @@ pub struct Network {
     pub(crate) links: Links,
     pub(crate) usage: Usage,
     pub(crate) clusters: clusters::State,
+    pub(crate) keys: keys::State,
     pub(crate) directory: directory::State,
     pub(crate) refreshes: Refreshes,
     pub(crate) changes: broadcast::Sender<HostChange>,
@@ -77,6 +78,7 @@ impl Network {
             links: Links::default(),
             usage: Usage::new(runtime.config.federation.limits),
             clusters: clusters::State::default(),
+            keys: keys::State::default(),
             directory: directory::State::default(),
             refreshes: Refreshes::default(),
             changes: broadcast::Sender::new(CHANGES_MAX),
@@ -106,10 +108,7 @@ impl Network {
 
     /// The network for signing and verifying.
     pub fn scheme(&self) -> tim_federation::Network<'_> {
-        tim_federation::Network {
-            name: self.name(),
-            verifier: &Ed25519,
-        }
+        self.identity.scheme()
     }
 
     pub fn key(&self) -> &Arc<Ed25519Key> {
@@ -135,13 +134,14 @@ impl Network {
         Invitation { address, via }.to_string()
     }
 
-    /// Applies a reloaded section. One for another network, or none, takes effect only at the next start.
+    /// Applies a reloaded section and the key file. A section for another network, or none, takes effect only at the next start.
     pub fn configure(&self, config: &tim_config::Federation) -> Result<(), Report> {
         if config.network == self.name() {
             let settings = Settings::parse(config, self.id())?;
             if *self.settings() != settings {
                 self.settings.send_replace(Arc::new(settings));
             }
+            self.reload_key()?;
         }
         Ok(())
     }
@@ -182,12 +182,9 @@ impl Network {
     /// The tasks to supervise, with their names. Run them once the network is active. None of them returns.
     pub fn tasks(self: &Arc<Self>) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
         let this = || Arc::clone(self);
-        let directory = match self.listening.directory {
-            Some(address) => this().serve_directory(address).boxed(),
-            None => this().follow_own_record().boxed(),
-        };
         vec![
-            ("federation directory", directory),
+            ("federation directory", this().stand_for_directory().boxed()),
+            ("federation keys", this().follow_keys().boxed()),
             ("federation publications", this().forward_publications().boxed()),
             ("federation refreshes", this().run_refreshes().boxed()),
             ("federation links", this().close_idle_links().boxed()),

@@ -66,8 +66,6 @@ pub(crate) struct Usage {
     events: Meter,
     bytes: Meter,
     pub(crate) known: Mutex<LruCache<ClusterId, ()>>,
-    /// Held while a new connection's row is read, so that a flood of connections occupies one database connection.
-    reading: tokio::sync::Mutex<()>,
 }
 
 impl Usage {
@@ -76,7 +74,6 @@ impl Usage {
             events: Meter::new(limits.events_per_second, u32::MAX),
             bytes: Meter::new(u32::MAX, limits.bytes_per_second),
             known: cache(KNOWN_CLUSTERS_MAX),
-            reading: tokio::sync::Mutex::default(),
         }
     }
 
@@ -113,19 +110,6 @@ impl Network {
         let is_new = cluster != self.id() && self.usage.known.lock().put(cluster, ()).is_none();
         if is_new && !self.refreshes.queue(Job::StoreKnown(cluster)) {
             self.usage.known.lock().pop(&cluster);
-        }
-    }
-
-    /// Reads from the database whether a cluster that has just connected is known.
-    #[crate::boxed]
-    pub async fn load_quota(&self, cluster: ClusterId) {
-        if self.quota_of(cluster) != Peer::Unknown {
-            return;
-        }
-        let _turn = self.usage.reading.lock().await;
-        let row = Box::pin(self.runtime.databases.peer(&cluster)).await;
-        if row.is_ok_and(|row| row.is_known) {
-            self.usage.known.lock().put(cluster, ());
         }
     }
 }

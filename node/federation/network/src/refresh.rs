@@ -27,6 +27,8 @@ pub(crate) enum Job {
     /// Queries the directory and the address's hosts.
     LookUp(Address),
     FindCluster(ClusterId),
+    /// Queries the directory for a cluster's key certificate.
+    FindKey(ClusterId),
     StoreKnown(ClusterId),
 }
 
@@ -122,7 +124,12 @@ impl Network {
                 }
                 Ok(())
             }
-            Job::FindCluster(cluster) => self.find_cluster(cluster).await.map(drop),
+            Job::FindCluster(cluster) => {
+                // The cluster may have a new key, and have signed its new address only with that.
+                self.find_key(cluster).await?;
+                self.find_cluster(cluster).await.map(drop)
+            }
+            Job::FindKey(cluster) => self.find_key(cluster).await,
             Job::StoreKnown(cluster) => {
                 if let Err(report) = self.runtime.databases.mark_known(&cluster).boxed().await {
                     // The next `mark_known` retries.

@@ -1,7 +1,7 @@
 //! The reloadable part of `[federation]`: which clusters and IP addresses are permitted.
 
 use ipnet::IpNet;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
@@ -22,6 +22,8 @@ pub(crate) struct Settings {
     pub(crate) bootstrap: Vec<(ClusterId, String)>,
     pub(crate) allow: BTreeSet<ClusterId>,
     pub(crate) deny: BTreeSet<ClusterId>,
+    /// The configured root key of each cluster.
+    pub(crate) root_keys: BTreeMap<ClusterId, ClusterId>,
     private_networks: Vec<IpNet>,
     pub(crate) advertise: FederationAdvertise,
 }
@@ -38,6 +40,13 @@ impl Settings {
             bootstrap,
             allow: parse_each("allow", &config.allow, |text| text.parse::<ClusterId>().ok())?,
             deny: parse_each("deny", &config.deny, |text| text.parse::<ClusterId>().ok())?,
+            root_keys: parse_each("root_keys", &config.root_keys, |text| {
+                let (cluster, root) = text.split_once('=')?;
+                cluster
+                    .parse::<ClusterId>()
+                    .ok()
+                    .zip(root.parse::<ClusterId>().ok())
+            })?,
             private_networks: parse_each("private_networks", &config.private_networks, |text| {
                 text.parse::<IpNet>().ok()
             })?,

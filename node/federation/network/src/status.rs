@@ -2,6 +2,7 @@
 
 use crate::Network;
 use serde::Serialize;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_federation::ClusterId;
 use tim_telemetry::{attribute, names, observe_u64, observe_u64_counter};
@@ -13,6 +14,12 @@ pub struct Status {
     pub id: String,
     /// Empty until the cluster has a record.
     pub bootstrap_address: String,
+    /// The public link key that this node uses, once the key has been rotated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub link_key: Option<String>,
+    /// The public root key that has certified it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub root_key: Option<String>,
     pub serves_directory: bool,
     pub peers: u64,
     pub hosted: u64,
@@ -28,6 +35,7 @@ pub(crate) struct Figures {
     /// The hosted addresses that the first scan has passed to the directory, while it runs.
     pub(crate) scanned: Option<u64>,
     pub(crate) failed_dials: u64,
+    pub(crate) refused_keys: u64,
     lookups: u64,
     failed_lookups: u64,
     owed: u64,
@@ -54,12 +62,14 @@ impl Network {
         let unscanned = figures
             .scanned
             .map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
-        let record = self.own_record();
+        let (record, certificate) = (self.own_record(), self.identity.key_certificate());
         Status {
             id: self.id().to_string(),
             bootstrap_address: record
                 .map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),
-            serves_directory: self.listening.directory.is_some(),
+            link_key: certificate.as_ref().map(|own| own.key().to_string()),
+            root_key: certificate.map(|own| own.root().to_string()),
+            serves_directory: self.directory.is_serving(),
             peers: directory.peers as u64,
             hosted: figures.hosted,
             unpublished: (directory.unconfirmed + self.directory.count_pending()) as u64 + unscanned,
@@ -83,12 +93,23 @@ impl Network {
             &names::FEDERATION_THROTTLED,
             reading(|network| network.usage.delays()),
         );
-        if self.listening.directory.is_none() {
-            return;
+        let refused_keys = reading(|network| network.figures.lock().refused_keys);
+        observe_u64_counter(&names::FEDERATION_KEYS_REFUSED, refused_keys);
+        self.register_directory_metrics();
+    }
+
+    /// They have values only while this node runs the directory.
+    fn register_directory_metrics(&self) {
+        fn serving(this: &Weak<Network>) -> Option<Arc<Network>> {
+            this.upgrade().filter(|network| network.directory.is_serving())
         }
         fn directory(network: &Network) -> tim_directory::Status {
             network.directory.status().unwrap_or_default()
         }
+        let reading = |read: fn(&Self) -> u64| {
+            let this = self.this.clone();
+            move || Vec::from_iter(serving(&this).map(|network| (read(&network), Vec::new())))
+        };
         observe_u64(
             &names::FEDERATION_HOSTED,
             reading(|network| network.status().hosted),
@@ -110,10 +131,9 @@ impl Network {
         observe_u64_counter(&names::DIRECTORY_RESPONSES_INVALID, invalid);
         let this = self.this.clone();
         observe_u64_counter(&names::DIRECTORY_LOOKUPS, move || {
-            let figures = this
-                .upgrade()
-                .map(|network| *network.figures.lock())
-                .unwrap_or_default();
+            let Some(figures) = serving(&this).map(|network| *network.figures.lock()) else {
+                return Vec::new();
+            };
             let failed = vec![attribute(&names::ERROR_TYPE, "lookup_failed")];
             vec![(figures.lookups, Vec::new()), (figures.failed_lookups, failed)]
         });

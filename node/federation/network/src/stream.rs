@@ -1,6 +1,6 @@
 //! The byte stream of a link to another cluster.
 
-use crate::Network;
+use crate::{Network, Remote};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse, FusedFuture as _};
 use std::io;
@@ -11,7 +11,7 @@ use tim_federation::ClusterId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Fails once its token is cancelled or its peer is denied, and cancels the token when it is dropped.
+/// Fails once its token is cancelled, its peer is denied or its peer's key is replaced, and cancels the token when it is dropped.
 pub struct LinkStream<S> {
     stream: S,
     peer: ClusterId,
@@ -24,7 +24,9 @@ pub struct LinkStream<S> {
 }
 
 impl<S> LinkStream<S> {
-    pub(crate) fn outbound(network: &Network, peer: ClusterId, stream: S, closed: CancellationToken) -> Self {
+    pub(crate) fn outbound(network: &Network, remote: &Remote, stream: S, closed: CancellationToken) -> Self {
+        let peer = remote.cluster;
+        network.track_link(remote, closed.clone());
         let (mut settings, token) = (network.settings.subscribe(), closed.clone());
         let closing = async move {
             let denied = async {
@@ -45,11 +47,11 @@ impl<S> LinkStream<S> {
         }
     }
 
-    /// Wraps an accepted connection. It is not read while the peer is over its byte quota.
-    pub fn inbound(network: &Arc<Network>, peer: ClusterId, stream: S, closed: CancellationToken) -> Self {
+    /// Wraps an admitted connection. It is not read while the peer is over its byte quota.
+    pub fn inbound(network: &Arc<Network>, remote: &Remote, stream: S, closed: CancellationToken) -> Self {
         Self {
             meter: Some(Arc::clone(network)),
-            ..Self::outbound(network, peer, stream, closed)
+            ..Self::outbound(network, remote, stream, closed)
         }
     }
 

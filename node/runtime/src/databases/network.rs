@@ -168,14 +168,32 @@ impl Databases {
         .await
     }
 
-    /// Stores a cluster record unless a newer one is stored. Returns the cluster's row afterwards.
+    /// Stores this cluster's own record unless a newer one is stored. Returns the cluster's row afterwards.
     #[crate::boxed]
     pub async fn put_cluster_record(&self, record: &Signed<ClusterRecord>) -> Result<Peer, Report> {
         let learnt = Peer {
             record: Some(record.clone()),
-            is_known: false,
+            ..Peer::default()
         };
         self.merge_peer(&record.cluster, &learnt).await
+    }
+
+    /// See [`tim_store::Database::change_peer`]. No row is added while the storage for other clusters is full.
+    #[crate::boxed]
+    pub async fn change_peer(
+        &self,
+        cluster: &ClusterId,
+        change: &(dyn Fn(&mut Peer) + Send + Sync),
+    ) -> Result<Peer, Report> {
+        if self.remote_storage.is_full() && self.peer(cluster).await? == Peer::default() {
+            let mut unstored = Peer::default();
+            change(&mut unstored);
+            return Ok(unstored);
+        }
+        self.at(&cluster.0, true, |database, epoch| async move {
+            database.change_peer(epoch, cluster, change).await
+        })
+        .await
     }
 
     /// Records that a cluster hosts a contact of a local address.
@@ -183,8 +201,8 @@ impl Databases {
     pub async fn mark_known(&self, cluster: &ClusterId) -> Result<(), Report> {
         if !self.peer(cluster).await?.is_known {
             let learnt = Peer {
-                record: None,
                 is_known: true,
+                ..Peer::default()
             };
             self.merge_peer(cluster, &learnt).await?;
         }
@@ -210,6 +228,9 @@ impl Databases {
     }
 
     async fn merge_peer(&self, cluster: &ClusterId, learnt: &Peer) -> Result<Peer, Report> {
+        if self.remote_storage.is_full() && self.peer(cluster).await? == Peer::default() {
+            return Ok(learnt.clone());
+        }
         self.at(&cluster.0, true, |database, epoch| async move {
             database.merge_peer(epoch, cluster, learnt).await
         })

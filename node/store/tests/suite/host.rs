@@ -4,7 +4,8 @@ use bytes::Bytes;
 use tim_core::account_keys::KeysUpdate;
 use tim_core::id::AccountId;
 use tim_federation::{
-    Address, ClusterId, ClusterRecord, Ed25519, Ed25519Key, HostRecord, Network, Record, Signed, Signer as _,
+    Address, ClusterId, ClusterRecord, Ed25519, Ed25519Key, HostRecord, KeyCertificate, Network, Record,
+    Signed, Signer as _,
 };
 use tim_store::{ADDRESS_CREDENTIAL, Account, Claim, Database, Host, Hosting, HostingState, Peer, PutKeys};
 
@@ -125,13 +126,30 @@ async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
             protocols: vec![1],
         };
         let record = Some(signed(&record, 1));
-        Peer { record, is_known }
+        Peer {
+            record,
+            is_known,
+            key: None,
+        }
     };
     assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), Peer::default());
     for learnt in [peer(2, false), peer(1, true), peer(3, false), peer(2, false)] {
         database.merge_peer(EPOCH, &cluster, &learnt).await.unwrap();
     }
     assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), peer(3, true));
+
+    let key = KeyCertificate::issue(NETWORK, &key(2), (cluster, ClusterId([3; 32])), 1).ok();
+    let pin = |row: &mut Peer| row.key.clone_from(&key);
+    database.change_peer(EPOCH, &cluster, &pin).await.unwrap();
+    database
+        .merge_peer(EPOCH, &cluster, &peer(4, false))
+        .await
+        .unwrap();
+    assert!(key.is_some());
+    assert_eq!(
+        database.peer(EPOCH, &cluster).await.unwrap(),
+        Peer { key, ..peer(4, true) }
+    );
 
     for peers in [vec!["a".to_owned(), "b".to_owned()], vec!["c".to_owned()]] {
         database.put_directory_peers(EPOCH, &peers).await.unwrap();

@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+use crate::support::TestCluster;
 use crate::support::federation::users::{Master, Owner, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
 use bytes::Bytes;
 use serde_json::Value;
+use std::time::Duration;
 use tim_federation::ClusterId;
 use tim_proto::federation::v1::records_client::RecordsClient;
 use tim_proto::federation::v1::{AnnounceRequest, LookupRequest};
@@ -88,6 +90,92 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     let mut carol = Owner::log_in(&net, GAMMA, ("carol", &carol.id)).await;
     until_found(&mut carol.client, Master(3), net.id(BETA)).await;
     until_found(&mut bob.client, Master(4), net.id(GAMMA)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lookups_and_publications_continue_without_node_0() {
+    let mut net = Federation::prepare(&[1]);
+    net.adopt(TestCluster::prepare(3, &["d0"]));
+    net.run_all().await;
+    let until_serving = async |net: &Federation, node, wanted: bool| {
+        let fits = |_, body: &str| body.contains(&format!("\"servesDirectory\":{wanted}"));
+        net[BETA]
+            .until(node, "/status", "the directory has moved", fits)
+            .await;
+    };
+    host(&net, BETA, Master(1)).await;
+    let join = Owner::register(&net, BETA, "bob")
+        .await
+        .join_request(Master(2), 1, &[net.id(BETA)]);
+    let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
+    let mut alice = Owner::register(&net, ALPHA, "alice").await;
+
+    net[BETA].kill(0);
+    let killed = tokio::time::Instant::now();
+    until_serving(&net, 2, true).await;
+    assert!(
+        killed.elapsed() < Duration::from_secs(10),
+        "{:?} of virtual time",
+        killed.elapsed()
+    );
+    // Node 1 forwards to node 2.
+    bob.call(join).await;
+    until_found(&mut alice.client, Master(2), net.id(BETA)).await;
+    host(&net, ALPHA, Master(3)).await;
+    until_found(&mut bob, Master(3), net.id(ALPHA)).await;
+
+    // A new cluster joins through node 2, which also republishes what node 0 had published.
+    net.kill(ALPHA);
+    let (gamma, old, new) = (
+        net.add(1),
+        net[BETA].nodes[0].directory_port,
+        net[BETA].nodes[2].directory_port,
+    );
+    net.configure(gamma, |settings| settings.bootstrap = vec![BETA]);
+    net[gamma].federation = net[gamma]
+        .federation
+        .replace(&format!("/{old}/"), &format!("/{new}/"));
+    net[gamma].write_configs();
+    net.run(gamma).await;
+    let mut carol = Owner::register(&net, gamma, "carol").await;
+    until_found(&mut carol.client, Master(1), net.id(BETA)).await;
+    let has_stored = async || net[BETA].log(2).contains("stored the directory's peers");
+    eventually("the new peer is stored", has_stored).await;
+
+    net.run(BETA).await;
+    until_serving(&net, 0, true).await;
+    until_serving(&net, 2, false).await;
+    let is_back = |status: &Value| {
+        status["bootstrapAddress"]
+            .as_str()
+            .unwrap()
+            .contains(&format!("/{old}/"))
+    };
+    net.until(BETA, "the record names node 0", is_back).await;
+    host(&net, gamma, Master(4)).await;
+    until_found(&mut bob, Master(4), net.id(gamma)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn checksummed_address_is_accepted_and_a_typo_is_named() {
+    let net = Federation::start(&[1]).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_other_owner, mut bob) = join(&net, ALPHA, "bob", Master(2)).await;
+    let shown = tim_client::network::display_address(&bob.id);
+    assert_eq!(
+        find(&mut alice.client, &shown).await,
+        Ok(Master(2).record(1, &[net.id(ALPHA)]))
+    );
+    befriend(&mut alice, &mut bob).await;
+    let mut message = alice.encrypt(&bob.id, "hello").await;
+    message.to_tid = Some(tim_wire::Tid::of(shown.as_str()));
+    alice.submit(&message).await.unwrap();
+    assert_eq!(bob.receive().await.to_node(), Some(bob.id.as_str()));
+    for op in [op::FIND_ADDRESS, op::HISTORY] {
+        let reply = alice.client.try_call(with_peer(op, &shown[..62])).await;
+        let error = reply.error.unwrap().info.unwrap();
+        assert!(error.contains("its checksum does not match"), "{error}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +277,7 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
 
 #[tokio::test(start_paused = true)]
 async fn ports_are_closed_without_the_section() {
-    let mut cluster = crate::support::TestCluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];
     cluster.listeners = format!(
         "border = \"127.0.0.1:{}\"\ndirectory = \"127.0.0.1:{}\"\n",

@@ -6,10 +6,13 @@ use crate::support::datacenters::proxy::{Mode, pump};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tim_federation::ClusterId;
 use tim_node_network::Identity;
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -19,6 +22,31 @@ pub(super) struct Link {
     pub(super) mode: watch::Sender<Mode>,
     /// From the caller, and to it.
     pub(super) traffic: Mutex<[Vec<u8>; 2]>,
+    /// Unless it is empty, the first occurrence of these bytes in a response is damaged.
+    pub(super) damaged: Mutex<Vec<u8>>,
+}
+
+/// The callee's side of a connection.
+struct Responses<'a, R>(R, &'a Link);
+
+impl<R: AsyncRead + Unpin> AsyncRead for Responses<'_, R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.0).poll_read(context, buffer))?;
+        let (mut pattern, bytes) = (self.1.damaged.lock(), buffer.filled_mut());
+        if !pattern.is_empty()
+            && let Some(index) = bytes
+                .windows(pattern.len())
+                .position(|window| *window == pattern[..])
+        {
+            bytes[index] ^= 1;
+            pattern.clear();
+        }
+        Poll::Ready(Ok(()))
+    }
 }
 
 #[derive(Default)]
@@ -34,6 +62,7 @@ impl Links {
             Arc::new(Link {
                 mode: watch::Sender::new(Mode::Open(Duration::ZERO)),
                 traffic: Mutex::default(),
+                damaged: Mutex::default(),
             })
         };
         Arc::clone(self.links.lock().entry((caller, callee)).or_insert_with(open))
@@ -88,14 +117,15 @@ async fn connection(
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
     let (caller, client) = callee.accept(client).await?;
-    let link = links.between(caller, callee.id());
-    let caller = links.identities.lock().get(&caller).cloned();
+    let link = links.between(caller.cluster, callee.id());
+    let caller = links.identities.lock().get(&caller.cluster).cloned();
     let caller = caller.ok_or_else(|| io::Error::other("a test peer must bypass the proxy"))?;
     let (modes, mut cut) = (link.mode.subscribe(), link.mode.subscribe());
     let forward = async {
-        let server = caller.connect(callee.id(), connect(targets).await?).await?;
+        let (_, server) = caller.connect(callee.id(), connect(targets).await?).await?;
         let ((from_client, to_client), (from_server, to_server)) =
             (tokio::io::split(client), tokio::io::split(server));
+        let from_server = Responses(from_server, &link);
         tokio::join!(
             pump(from_client, to_server, &modes, |bytes| link.traffic.lock()[0]
                 .extend_from_slice(bytes)),

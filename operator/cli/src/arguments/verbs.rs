@@ -126,12 +126,13 @@ Examples
   tim restore backups/monday chat.yaml --storage-key-file storage.key   then start it with tim up
 The manifest may have other databases, engines and partitions than the cluster that was backed up.")]
     Restore(RestoreArguments),
-    /// Add a new storage key and re-encrypt the databases with it, online
+    /// Replace the storage key or the key of a federated cluster, online
     #[command(before_help = "\
 Examples
   tim rotate storage-key --wait                           rotate, and wait until every row has the new key
   kubectl tim rotate storage-key --cluster chat -n chat   rotate on Kubernetes
-Back up the key file afterwards. It keeps the earlier keys, so it also opens older database backups.")]
+  tim rotate federation-key --root-key-file root.key      replace the federation key; the cluster's ID stays
+Back up the key file afterwards. The storage key's keeps the earlier keys, so it also opens older database backups.")]
     Rotate(RotateArguments),
     /// Print the Secret that several data centres share
     #[command(before_help = "\
@@ -148,6 +149,7 @@ Examples
   tim chat --as alice bob --encrypt    use end-to-end encryption; bob needs it too
   tim chat --as alice ADDRESS          chat with a user of any cluster, after tim network join
   tim chat --as alice --network        read messages and answer friend requests, without a peer
+  tim chat --as alice --private        chat with contacts that servers do not store
   tim chat --as alice bob --url ws://127.0.0.1:5080/tim
   tim chat --as alice bob --url wss://chat.example:5080/tim --ca ca.crt
 Each line is sent as a message; Ctrl-D exits. If the account was created elsewhere, such as
@@ -259,6 +261,9 @@ pub struct UpArguments {
     /// Client port of the first cluster's first node (default: 5080, or a free port if 5080 is in use)
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub port: Option<u16>,
+    /// Accept other machines on the federation ports and, if it has TLS, the client port (IPv4)
+    #[arg(long)]
+    pub public: bool,
     /// Number of nodes; overrides the manifest
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
     pub replicas: Option<i32>,
@@ -358,6 +363,8 @@ pub struct SecretArguments {
 pub enum RotateType {
     /// The key that encrypts the databases
     StorageKey,
+    /// The key with which a federated cluster authenticates to others
+    FederationKey,
 }
 
 /// `tim rotate`.
@@ -369,9 +376,18 @@ pub struct RotateArguments {
     /// Cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Wait until every row is re-encrypted
-    #[arg(long)]
+    /// For storage-key: wait until every row is re-encrypted
+    #[arg(long, conflicts_with = "root_key_file")]
     pub wait: bool,
+    /// For federation-key: the root key that certifies the new key. The first rotation creates it
+    #[arg(long, value_name = "FILE", required_if_eq("kind", "federation-key"))]
+    pub root_key_file: Option<PathBuf>,
+    /// For federation-key: change this key file instead of a cluster's, for nodes without the operator or a Secret from a vault
+    #[arg(long, value_name = "FILE", requires_all = ["root_key_file", "network"], conflicts_with = "cluster")]
+    pub key_file: Option<PathBuf>,
+    /// With --key-file: the name of the cluster's network
+    #[arg(long, value_name = "NAME", requires = "key_file")]
+    pub network: Option<String>,
     /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,

@@ -25,7 +25,8 @@ use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
-use tim_plan::{names, provided_key};
+use tim_plan::trust::FEDERATION_KEY_FILE;
+use tim_plan::{SecretKind, names, provided_key};
 use tim_proto::control::v1::Cause;
 
 /// How long the API server may take without `--timeout`.
@@ -373,6 +374,36 @@ impl Target for KubernetesTarget {
         let value = generation.map(|generation| generation.to_string());
         let annotations = serde_json::json!({labels::ANNOTATION_STORAGE_KEY: value});
         self.annotate(cluster, annotations).await
+    }
+
+    async fn cluster_key(&self, cluster: &str) -> Outcome<Option<Vec<u8>>> {
+        let secret = self
+            .secret(&names::secret(cluster, SecretKind::Federation))
+            .await?;
+        Ok(secret.and_then(|secret| Some(secret.data?.remove(FEDERATION_KEY_FILE)?.0)))
+    }
+
+    async fn replace_cluster_key(&self, cluster: &str, old: &[u8], new: &[u8]) -> Outcome<bool> {
+        let name = names::secret(cluster, SecretKind::Federation);
+        let mut secret = self.secret(&name).await?.unwrap_or_default();
+        match secret
+            .data
+            .as_mut()
+            .and_then(|data| data.get_mut(FEDERATION_KEY_FILE))
+        {
+            Some(file) if file.0 == old => file.0 = new.to_vec(),
+            _ => return Ok(false),
+        }
+        let parameters = PostParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            ..PostParams::default()
+        };
+        let secrets = Api::<Secret>::namespaced(self.client.clone(), &self.namespace);
+        match secrets.replace(&name, &parameters, &secret).await {
+            Ok(_) => Ok(true),
+            Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
+            Err(error) => Err(self.failure(&format!("update Secret {name}"), &error)),
+        }
     }
 
     async fn check_changeable(&self, _cluster: &str) -> Outcome<()> {

@@ -183,6 +183,22 @@ impl Target for LocalTarget {
         edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
+    async fn cluster_key(&self, cluster: &str) -> Outcome<Option<Vec<u8>>> {
+        let read = tim_local::file::read_optional(&self.directory.cluster(cluster).federation_key());
+        read.map_err(|error| Failure::unexpected(&error))
+    }
+
+    async fn replace_cluster_key(&self, cluster: &str, old: &[u8], new: &[u8]) -> Outcome<bool> {
+        if self.cluster_key(cluster).await?.as_deref() != Some(old) {
+            return Ok(false);
+        }
+        let path = self.directory.cluster(cluster).federation_key();
+        let written = tim_local::file::write_atomically(&path, new, tim_local::file::Readers::Owner);
+        written
+            .map(|()| true)
+            .map_err(|error| Failure::unexpected(&error))
+    }
+
     async fn check_changeable(&self, cluster: &str) -> Outcome<()> {
         let lock = self.directory.cluster(cluster).lock();
         match SupervisorLock::holder(&lock) {

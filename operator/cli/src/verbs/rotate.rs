@@ -1,10 +1,12 @@
-//! `tim rotate storage-key`: requests a new key through the TimCluster's annotation, and follows its status.
+//! `tim rotate`. For the storage key, it requests a new one through the TimCluster's annotation, and follows its status.
 
-use crate::arguments::{RotateArguments, RotateType};
+mod cluster_key;
+
+use crate::arguments::{Global, RotateArguments, RotateType};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
-use crate::target::{Target, find_cluster};
+use crate::target::{Target, choose, find_cluster};
 use crate::terminal::Terminal;
 use std::time::Duration;
 use tim_catalogue::{command_line, kubernetes};
@@ -19,17 +21,43 @@ const STATUS_WAIT_MAX: Duration = Duration::from_secs(15);
 /// Limit for the key to appear in the Secret, without `--timeout`. Re-encryption has none, because it can take hours.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(120);
 
-/// Starts a rotation, or follows the one that is running.
+/// Rotates the key that the arguments name.
 ///
 /// # Errors
-/// The user did not confirm, the operator refused, or the wait timed out.
-pub async fn run(
+/// The user did not confirm, the rotation was refused, or the wait timed out.
+pub async fn run(terminal: &Terminal, global: &Global, plugin: bool, arguments: &RotateArguments) -> Outcome {
+    match (arguments.kind, &arguments.root_key_file) {
+        (RotateType::StorageKey, None) => {
+            storage_key(
+                terminal,
+                choose(global, plugin).await?.as_ref(),
+                global.timeout,
+                arguments,
+            )
+            .await
+        }
+        (RotateType::FederationKey, Some(root)) => {
+            match arguments.key_file.as_ref().zip(arguments.network.as_ref()) {
+                Some((file, network)) => cluster_key::in_file(terminal, (file, network), root, arguments.yes),
+                None => {
+                    cluster_key::in_cluster(terminal, choose(global, plugin).await?.as_ref(), root, arguments)
+                        .await
+                }
+            }
+        }
+        _ => Err(Failure::usage(
+            "--root-key-file is required with federation-key, and only then",
+        )),
+    }
+}
+
+/// Starts a rotation, or follows the one that is running.
+async fn storage_key(
     terminal: &Terminal,
     target: &dyn Target,
     timeout: Option<Duration>,
     arguments: &RotateArguments,
 ) -> Outcome {
-    let RotateType::StorageKey = arguments.kind;
     let cluster = find_cluster(target, arguments.cluster.as_deref()).await?;
     terminal.message(target.describe(&cluster));
     target.check_changeable(&cluster).await?;

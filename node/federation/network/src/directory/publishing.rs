@@ -66,9 +66,9 @@ impl Network {
                 self.directory.has_pending.notified().await;
                 continue;
             };
-            let result = match self.listening.directory {
-                Some(_) => self.publish_here(address, record.clone()).await,
-                None => {
+            let result = match self.is_elected() {
+                true => self.publish_here(address, record.clone()).await,
+                false => {
                     self.publish_at_directory_node(address, record.as_ref())
                         .boxed()
                         .await

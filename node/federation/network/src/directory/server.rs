@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::FederationAdvertise;
@@ -32,30 +33,53 @@ struct Applied {
     settings: Arc<Settings>,
     /// The source of the published cluster record.
     signed: Option<FederationAdvertise>,
+    /// The link key whose certificate and record are published, and that record's version.
+    link_key: Option<(ClusterId, u64)>,
     stored_peers: Vec<String>,
 }
 
 impl Network {
-    /// Never returns.
-    pub(crate) async fn serve_directory(self: Arc<Self>, listen: SocketAddr) {
+    /// Returns once another node is elected.
+    pub(super) async fn serve_directory(&self) {
         let run = async {
-            loop {
-                if let Err(report) = self.run_directory(listen).boxed().await {
+            while self.is_elected() {
+                if let Err(report) = self.run_directory().boxed().await {
                     self.runtime.board.raise(Place::Federation, Effect::Told, report);
                     sleep(RESTART_BACKOFF).await;
                 }
             }
         };
-        tokio::join!(run, self.count_hosted());
+        self.directory.is_serving.store(true, Ordering::Relaxed);
+        tokio::select! {
+            () = run => {}
+            () = self.count_hosted() => {}
+        }
+        self.directory.is_serving.store(false, Ordering::Relaxed);
+        self.runtime.board.clear(&Place::Federation);
+        let mut figures = self.figures.lock();
+        (figures.hosted, figures.scanned) = (0, None);
     }
 
-    /// Returns when the directory must restart: after a failure, or with other advertised addresses.
-    async fn run_directory(&self, listen: SocketAddr) -> Result<(), Report> {
+    /// Only the first choice has checked its port at the start.
+    fn directory_listener(&self) -> Result<SocketAddr, Report> {
+        if let Some(checked) = self.listening.directory {
+            return Ok(checked);
+        }
+        // libp2p binds with `SO_REUSEPORT`, which would hide that another directory has the port.
+        let configured = self.runtime.config.listeners.directory;
+        let bound = std::net::TcpListener::bind(configured).and_then(|listener| listener.local_addr());
+        bound.map_err(|error| unavailable(&format_args!("cannot listen on {configured}: {error}")))
+    }
+
+    /// Returns when the directory must stop or restart: on another node, after a failure, or with other advertised addresses.
+    async fn run_directory(&self) -> Result<(), Report> {
+        let listen = self.directory_listener()?;
         let applied = Applied {
             started: Instant::now(),
             settings: self.settings(),
             addresses: self.directory_addresses(listen).await.unwrap_or_default(),
             signed: None,
+            link_key: None,
             stored_peers: self.runtime.databases.directory_peers().boxed().await?,
         };
         let directory = Directory::start(self.directory_config(listen, &applied));
@@ -65,6 +89,7 @@ impl Network {
         let outcome = tokio::select! {
             outcome = self.maintain(&directory, listen, applied).boxed() => outcome,
             () = self.scan_hosted(&directory).boxed() => Ok(()),
+            () = self.until_elected_is(false) => Ok(()),
         };
         self.directory.running.send_replace(None);
         directory.stop().await;
@@ -171,21 +196,47 @@ impl Network {
         }
     }
 
-    /// Signs a new version after every start, so that one from before a restore cannot take precedence.
+    /// Signs a new version after every start, so that one from before a restore cannot take precedence. It also does if
+    /// another node has stored one, during a takeover or a network partition.
     async fn publish_own_record(
         &self,
         directory: &Directory,
         listen: SocketAddr,
         applied: &mut Applied,
     ) -> Result<(), Report> {
-        if applied.signed.as_ref() != Some(&applied.settings.advertise) {
+        let stored = self.runtime.databases.peer(&self.id()).boxed().await;
+        let is_replaced = stored.is_ok_and(|row| row.record != self.own_record());
+        if is_replaced || applied.signed.as_ref() != Some(&applied.settings.advertise) {
             let record = self.sign_own_record(listen).await?;
             let key = Key::Cluster(self.id()).encode();
             let queued = directory.republish(&key, record.bytes().to_vec()).await;
             queued.map_err(|error| unavailable(&error))?;
             applied.signed = Some(applied.settings.advertise.clone());
         }
+        self.publish_link_key(directory, applied).await;
         Ok(())
+    }
+
+    /// Publishes the certificate of a rotated key and the record that it has signed, ahead of the hosted addresses.
+    async fn publish_link_key(&self, directory: &Directory, applied: &mut Applied) {
+        let Some((link_key, own)) = self.identity.link_key().zip(self.own_record()) else {
+            return;
+        };
+        let (key, certificate) = (link_key.certificate.key(), link_key.certificate.record());
+        match applied.link_key.replace((key, own.version)) {
+            Some(published) if published == (key, own.version) => return,
+            // The only error is that the directory has stopped.
+            Some((old, _)) if old != key => drop(directory.unpublish(&Key::Cluster(old).encode()).await),
+            _ => {}
+        }
+        for (key, value) in [
+            (Key::Address(certificate.address), certificate.bytes().clone()),
+            (Key::Cluster(key), self.identity.record_of(&link_key)),
+        ] {
+            // It is retried after a failure, and counted as unpublished.
+            let directory = directory.clone();
+            tokio::spawn(async move { drop(directory.publish(&key.encode(), value.to_vec()).await) }.boxed());
+        }
     }
 
     /// Stores the routing table for the next start. A failure is retried in the next round.

@@ -43,6 +43,16 @@ pub static FEDERATION_DIALS_FAILED: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.federation.keys.refused`
+pub static FEDERATION_KEYS_REFUSED: Metric = Metric {
+    name: "tim.federation.keys.refused",
+    unit: "{connection}",
+    kind: MetricKind::Counter,
+    description: "connections refused because the peer did not prove its cluster's newest key",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.federation.throttled`
 pub static FEDERATION_THROTTLED: Metric = Metric {
     name: "tim.federation.throttled",

@@ -1,0 +1,109 @@
+//! The link key of a cluster that has rotated its key, and its proof after the TLS handshake.
+
+use super::Identity;
+use bytes::Bytes;
+use rustls::ConnectionCommon;
+use std::io;
+use std::sync::Arc;
+use tim_federation::{ClusterId, ClusterRecord, Ed25519Key, KeyCertificate, KeyProof, Record as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+const EXPORTER_LABEL: &[u8] = b"EXPORTER-tim-federation-link-key";
+/// A proof holds two records of at most 1 KiB.
+const PROOF_BYTES_MAX: u16 = 4 << 10;
+
+pub(crate) struct LinkKey {
+    pub(crate) key: Ed25519Key,
+    pub(crate) certificate: KeyCertificate,
+}
+
+/// The other side of a connection. It acts for its cluster only once [`Network::admit`](crate::Network::admit) agrees.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Remote {
+    /// The cluster whose identity key it has.
+    pub cluster: ClusterId,
+    pub(crate) proof: Option<KeyProof>,
+}
+
+impl Remote {
+    pub(crate) fn certificate(&self) -> Option<&KeyCertificate> {
+        self.proof.as_ref().map(|proof| &proof.certificate)
+    }
+}
+
+/// Values that only the two ends of one TLS connection know, so that a holder of the identity key cannot relay a proof.
+pub(super) struct Bindings {
+    own: [u8; 32],
+    remote: [u8; 32],
+}
+
+impl Bindings {
+    /// `sides` are the own role and the other one.
+    pub(super) fn export<D>(connection: &ConnectionCommon<D>, sides: [&str; 2]) -> io::Result<Self> {
+        let [own, remote] = sides.map(|side| {
+            let binding = connection.export_keying_material([0; 32], EXPORTER_LABEL, Some(side.as_bytes()));
+            binding.map_err(io::Error::other)
+        });
+        Ok(Self {
+            own: own?,
+            remote: remote?,
+        })
+    }
+}
+
+impl Identity {
+    pub(crate) fn link_key(&self) -> Option<Arc<LinkKey>> {
+        self.link_key.lock().clone()
+    }
+
+    pub(crate) fn key_certificate(&self) -> Option<KeyCertificate> {
+        self.link_key().map(|link_key| link_key.certificate.clone())
+    }
+
+    /// Returns the cluster's record as a link key signs it, or no bytes while the cluster has none.
+    pub(crate) fn record_of(&self, link_key: &LinkKey) -> Bytes {
+        let Some(own) = self.record.lock().clone() else {
+            return Bytes::new();
+        };
+        let record = ClusterRecord {
+            cluster: link_key.certificate.key(),
+            ..ClusterRecord::clone(&own)
+        };
+        record.sign(self.scheme(), &link_key.key)
+    }
+
+    /// Sends the own proof and reads the peer's, each after its length. A cluster without a link key sends an empty one.
+    /// There are no `bindings` with a peer that does not know link keys.
+    pub(super) async fn exchange_proofs(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        cluster: ClusterId,
+        bindings: Option<Bindings>,
+    ) -> io::Result<Remote> {
+        let Some(bindings) = bindings else {
+            return Ok(Remote { cluster, proof: None });
+        };
+        let own = self.link_key().map_or_else(Bytes::new, |link_key| {
+            let proof = KeyProof {
+                certificate: link_key.certificate.clone(),
+                record: self.record_of(&link_key),
+            };
+            proof.sign(self.scheme(), bindings.own, &link_key.key)
+        });
+        let length = u16::try_from(own.len()).map_err(io::Error::other)?;
+        stream
+            .write_all(&[&length.to_be_bytes()[..], &own].concat())
+            .await?;
+        stream.flush().await?;
+
+        let length = stream.read_u16().await?;
+        if length > PROOF_BYTES_MAX {
+            return Err(io::Error::other("the proof of its link key is too large"));
+        }
+        let mut bytes = vec![0; length.into()];
+        stream.read_exact(&mut bytes).await?;
+        let proof = (length > 0).then(|| KeyProof::verify(self.scheme(), cluster, bindings.remote, &bytes));
+        let proof = proof.transpose().map_err(io::Error::other)?;
+        Ok(Remote { cluster, proof })
+    }
+}

@@ -1,0 +1,101 @@
+//! The rotation of a federated cluster's key, and the directory's failover, with `tim up`.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::common::{Place, await_that, ensure_node_program, kill};
+
+const REFUSED: i32 = 5;
+const MANIFEST: &str = "apiVersion: timcluster.io/v1alpha1
+kind: TimCluster
+metadata: {name: chat}
+spec: {replicas: 2, federation: {network: example}}
+";
+
+/// Runs a command that must end with `code`, and returns its output and errors.
+#[track_caller]
+fn run(place: &Place, arguments: &str, code: i32) -> String {
+    let output = place.run(&arguments.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn key_file_is_rotated_only_with_its_root_key() {
+    let place = Place::empty();
+    let (file, original) = (
+        place.folder.path().join("cluster.key"),
+        format!("{}=\n", "A".repeat(43)),
+    );
+    std::fs::write(&file, &original).unwrap();
+    let rotate = |more: &str, code| {
+        let said = run(
+            &place,
+            &format!("rotate federation-key --key-file cluster.key --network {more}"),
+            code,
+        );
+        (said, std::fs::read_to_string(&file).unwrap())
+    };
+    assert_eq!(rotate("example --root-key-file root.key", REFUSED).1, original);
+    assert!(
+        !place.folder.path().join("root.key").exists(),
+        "nothing is written without confirmation"
+    );
+    let (said, first) = rotate("example --yes --root-key-file root.key", 0);
+    assert!(
+        said.contains("Root key written") && first.starts_with(&original),
+        "{said}"
+    );
+    std::fs::write(
+        place.folder.path().join("other.key"),
+        format!("{}A=", "B".repeat(42)),
+    )
+    .unwrap();
+    std::fs::write(place.folder.path().join("own.key"), &original).unwrap();
+    for (more, cause) in [
+        ("example --yes --root-key-file missing.key", "does not exist"),
+        ("example --yes --root-key-file other.key", "another root key"),
+        ("example --yes --root-key-file own.key", "own key"),
+        ("other --yes --root-key-file root.key", "network's name"),
+    ] {
+        let (said, text) = rotate(more, REFUSED);
+        assert!(said.contains(cause) && text == first, "{said}");
+    }
+    let (_, second) = rotate("example --yes --root-key-file root.key", 0);
+    assert!(second != first && second.starts_with(&original));
+}
+
+#[test]
+fn full_local_cluster_rotates_its_key_and_follows_its_directory() {
+    ensure_node_program();
+    let place = Place::empty();
+    std::fs::write(place.folder.path().join("chat.yaml"), MANIFEST).unwrap();
+    let port = tim_test_support::free_port().unwrap();
+    run(&place, &format!("up chat.yaml --detach --port {port}"), 0);
+    place.await_healthy(2);
+    let before = place.await_status("directory on node 0", |status| {
+        status["federation"]["bootstrapAddress"].is_string()
+    });
+
+    let said = run(&place, "rotate federation-key --root-key-file root.key --yes", 0);
+    let key = said.split_once("link key ").unwrap().1.lines().next().unwrap();
+    for node in ["chat-0", "chat-1"] {
+        await_that("the node uses the key", || {
+            run(&place, &format!("logs {node}"), 0).contains(key)
+        });
+    }
+    let after = place.await_healthy(2);
+    assert_eq!(after["federation"]["id"], before["federation"]["id"]);
+    assert_eq!(after["nodes"][0]["pid"], before["nodes"][0]["pid"]);
+
+    // The supervisor replaces the frozen node after a while.
+    kill("-STOP", after["nodes"][0]["pid"].as_u64().unwrap());
+    let first = &after["federation"]["bootstrapAddress"];
+    place.await_status("directory on node 1", |status| {
+        let address = &status["federation"]["bootstrapAddress"];
+        address.is_string() && address != first
+    });
+    place.await_status("directory on node 0 again", |status| {
+        status["federation"]["bootstrapAddress"] == *first
+    });
+    run(&place, "down", 0);
+}
