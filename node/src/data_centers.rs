@@ -25,6 +25,7 @@ struct Peer {
     since_unix_ms: i64,
     owed: u64,
     oldest_owed_seconds: u64,
+    files_missing: u64,
     clock_offset_ms: Option<i64>,
     cause: Option<Cause>,
 }
@@ -43,6 +44,7 @@ pub(crate) fn status(data_centers: &DataCenters) -> Status {
         since_unix_ms: peer.since_unix_ms,
         owed: peer.backlog.owed,
         oldest_owed_seconds: peer.backlog.oldest.as_secs(),
+        files_missing: peer.files_missing,
         clock_offset_ms: peer.clock_offset_ms,
         cause: peer.cause.map(|report| Cause {
             code: report.cause().code,
@@ -66,6 +68,7 @@ pub(crate) fn reply(data_centers: &DataCenters) -> api::DataCenterStatus {
         since_unix_ms: peer.since_unix_ms,
         owed: peer.backlog.owed,
         oldest_owed_seconds: peer.backlog.oldest.as_secs(),
+        files_missing: peer.files_missing,
         clock_offset_ms: peer.clock_offset_ms,
         cause: peer.cause.map(|report| api::Cause {
             code: report.cause().code.to_owned(),
@@ -110,6 +113,7 @@ pub(crate) fn overview(data_centers: &DataCenters, reported: Vec<api::DataCenter
             since_unix_ms: peer.since_unix_ms,
             owed: peer.owed,
             oldest_owed_seconds: peer.oldest_owed_seconds,
+            files_missing: peer.files_missing,
             clock_offset_ms: peer.clock_offset_ms,
             cause: peer.cause.map(|cause| Diagnosis::new(cause.code, cause.detail)),
         }
@@ -133,6 +137,7 @@ fn combine(mut reported: Vec<api::DataCenterPeer>) -> BTreeMap<u32, api::DataCen
         };
         worst.owed = worst.owed.saturating_add(peer.owed);
         worst.oldest_owed_seconds = worst.oldest_owed_seconds.max(peer.oldest_owed_seconds);
+        worst.files_missing = worst.files_missing.max(peer.files_missing);
         let offsets = worst.clock_offset_ms.into_iter().chain(peer.clock_offset_ms);
         worst.clock_offset_ms = offsets.max_by_key(|offset| offset.unsigned_abs());
         worst.cause = worst.cause.take().or(peer.cause);

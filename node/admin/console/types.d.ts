@@ -17,6 +17,7 @@ export interface DataCenterPeer {
   sinceUnixMs: number;
   owed: number;
   oldestOwedSeconds: number;
+  filesMissing: number;
   clockOffsetMs: number | null;
   cause: Diagnosis | null;
 }

@@ -58,6 +58,8 @@ pub struct PeerOverview {
     pub owed: u64,
     /// Age of the oldest such change; 0 if there is none.
     pub oldest_owed_seconds: u64,
+    /// Its attachments that this data centre lacked at the last comparison.
+    pub files_missing: u64,
     /// Its clock minus this data centre's. Null while it is unreachable.
     pub clock_offset_ms: Option<i64>,
     /// The current error.

@@ -135,6 +135,7 @@ impl Site {
                 expires_ms: 0,
                 state: AttachmentState::Stored { key, carriers },
                 version: 0,
+                replication: tim_store::attachment::Replication::default(),
             };
             let (bytes, files, pending) = (u64::MAX, 10, 10);
             let (database, quota) = (

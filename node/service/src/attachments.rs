@@ -6,14 +6,18 @@ mod copy;
 mod download;
 mod foreign;
 mod health;
+mod listing;
 mod permits;
 mod records;
+mod replicate;
 pub mod sweep;
 mod upload;
 
 pub use download::{Content, Download, PIECE_BYTES_MAX};
+pub use listing::SentFile;
 pub use permits::Permit;
-pub use upload::UploadBody;
+pub use replicate::Standing;
+pub use upload::{Continuation, Progress, UploadBody};
 
 pub(crate) use foreign::ENCRYPTED;
 pub(crate) use records::{attachment_id, parse_id};
@@ -23,6 +27,7 @@ use permits::Permits;
 use std::sync::Arc;
 use tim_blobs::Blobs;
 use tim_catalogue::{Report, storage};
+use tim_core::id::MessageKey;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
 use tim_store::attachment::object_name;
@@ -36,6 +41,7 @@ pub struct Attachments {
     blobs: OnceCell<Blobs>,
     uploads: Permits,
     downloads: Permits,
+    copies: replicate::Copies,
     log: LogLimit,
     transferred: Counter,
     deleted: Counter,
@@ -51,6 +57,7 @@ impl Attachments {
             blobs: OnceCell::new(),
             uploads: Permits::new("attachments.uploads_max", config.uploads_max),
             downloads: Permits::new("attachments.downloads_max", config.downloads_max),
+            copies: replicate::Copies::default(),
             log: LogLimit::default(),
             transferred: counter(&names::ATTACHMENT_IO),
             deleted: counter(&names::ATTACHMENT_DELETED),
@@ -86,6 +93,11 @@ impl Attachments {
         let detail = "the attachment store has failed: try again later";
         Error::Unavailable(&storage::ATTACHMENT_STORE, detail.to_owned())
     }
+}
+
+/// Returns the name of a message's file in the store of any data centre.
+pub fn file_name(message: MessageKey) -> String {
+    object_name(attachment_id(message))
 }
 
 fn report(error: &tim_blobs::Error) -> Report {

@@ -3,6 +3,8 @@
 //! A record changes by compare-and-swap on its version. It is released before it is deleted, which frees the quota at once,
 //! even while a repartition keeps the row, and lets the sweep finish a deletion that a crash has interrupted.
 
+mod copies;
+mod parts;
 mod quota;
 mod scan;
 mod ticket;
@@ -27,6 +29,8 @@ use crate::statement::{Cell, Row};
 use crate::store::{Database, Store};
 use crate::transaction::summary;
 
+pub use copies::{Obstacle, Replication};
+pub use parts::Parts;
 pub use quota::{Exceeded, Quota, Usage};
 pub use scan::{MessageState, ScanCursor};
 
@@ -58,6 +62,9 @@ pub struct Attachment {
     /// The version that was read, or 0 for a new record.
     #[serde(skip)]
     pub version: i64,
+    /// Stored after the other fields, unless it is the default.
+    #[serde(skip)]
+    pub replication: Replication,
 }
 
 /// The stages of an attachment, in order.
@@ -82,6 +89,10 @@ pub enum AttachmentState {
         /// An upload that may still have to be aborted.
         multipart: Option<String>,
     },
+    /// The content arrives in several requests. It takes the place of `Receiving`.
+    Partial(Parts),
+    /// As `Released`, for content that was `Partial`.
+    PartialReleased(Parts),
 }
 
 /// A message that was submitted with an attachment.
@@ -108,12 +119,32 @@ impl Attachment {
     pub fn carriers(&self) -> &[Carrier] {
         match &self.state {
             AttachmentState::Stored { carriers, .. } => carriers,
-            _ => &[],
+            _ => self.replication.copy_of.as_slice(),
         }
     }
 
-    fn is_released(&self) -> bool {
-        matches!(self.state, AttachmentState::Released { .. })
+    /// Returns the key of the content if it is complete and may be served.
+    #[must_use]
+    pub fn content_key(&self) -> Option<[u8; 32]> {
+        match self.state {
+            AttachmentState::Stored { key, .. } if !self.replication.is_unverified => Some(key),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a message was submitted with it.
+    #[must_use]
+    pub fn is_carried_by(&self, message: MessageKey) -> bool {
+        self.carriers().iter().any(|carrier| carrier.key == message)
+    }
+
+    /// Returns whether the content is being deleted.
+    #[must_use]
+    pub fn is_released(&self) -> bool {
+        matches!(
+            self.state,
+            AttachmentState::Released { .. } | AttachmentState::PartialReleased(_)
+        )
     }
 
     fn next_version(&self) -> i64 {
@@ -227,7 +258,7 @@ impl Database {
         attachment: &Attachment,
     ) -> Result<Option<i64>, StoreError> {
         let key = self.attachment_key(&attachment.owner, attachment.id);
-        let sealed = &self.encrypt(place(&[&key.account, &key.attachment]), attachment)?;
+        let sealed = &self.encrypt_attachment(key, attachment)?;
         let version = attachment.next_version();
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -284,6 +315,14 @@ impl Database {
         }
     }
 
+    fn encrypt_attachment(&self, key: Key, attachment: &Attachment) -> Result<Vec<u8>, StoreError> {
+        let keys = [&key.account, &key.attachment];
+        match attachment.replication == Replication::default() {
+            true => self.encrypt(place(&keys), attachment),
+            false => self.encrypt(place(&keys), &(attachment, attachment.replication)),
+        }
+    }
+
     fn attachment_of(&self, row: &QueryResult) -> Result<Attachment, StoreError> {
         let error = |error| self.error(error);
         let (account, attachment) = (
@@ -291,9 +330,13 @@ impl Database {
             read::key(row, 1).map_err(error)?,
         );
         let sealed = row.try_get_by_index(2).map_err(error)?;
+        let plain = self.open_sealed(place(&[&account, &attachment]), sealed)?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ATTACHMENT));
+        let record: Attachment = fields.required().map_err(undecodable)?;
         Ok(Attachment {
             version: row.try_get_by_index(3).map_err(error)?,
-            ..self.decrypt(place(&[&account, &attachment]), sealed)?
+            replication: fields.added().map_err(undecodable)?,
+            ..record
         })
     }
 }

@@ -20,7 +20,7 @@ use crate::statement::{Cell, Row, read_row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-pub use task::{Kind, Subject, Task, Work};
+pub use task::{FileTally, FilesPass, Kind, Subject, Task, Work};
 
 /// The `kind` of a finished task in a range that is being copied, where rows cannot be deleted.
 const FINISHED: i64 = 0;
@@ -62,6 +62,8 @@ pub enum Next {
     RetryAt(i64),
     /// It has succeeded and runs again at this time, as if it were queued then.
     RepeatAt(i64),
+    /// As [`Self::RepeatAt`], with a new state. The task must have the same identity.
+    ContinueAt(Box<Task>, i64),
 }
 
 impl Database {
@@ -310,6 +312,7 @@ impl Transaction {
             Next::Done(_) => (None, (0, now_ms() + DELETE_AFTER_MS)),
             Next::RetryAt(due_ms) => (queued.task.as_ref(), (queued.since_ms, *due_ms)),
             Next::RepeatAt(due_ms) => (queued.task.as_ref(), (*due_ms, *due_ms)),
+            Next::ContinueAt(task, due_ms) => (Some(&**task), (*due_ms, *due_ms)),
         };
         if task.is_none() && self.is_quiet(queued.slot()) {
             self.delete_unchanged(&HOSTING_TASK, std::slice::from_ref(row))
@@ -320,7 +323,7 @@ impl Transaction {
         }
         match next {
             Next::Done(followers) => self.queue_tasks(followers).await,
-            Next::RetryAt(_) | Next::RepeatAt(_) => Ok(()),
+            Next::RetryAt(_) | Next::RepeatAt(_) | Next::ContinueAt(..) => Ok(()),
         }
     }
 }

@@ -25,8 +25,22 @@ pub(super) struct AttachmentUsage {
     file_bytes_max: i64,
     /// Maximum total size, in bytes.
     quota_bytes: i64,
-    /// Total size of the account's files and reservations in this data centre, in bytes.
+    /// Total size of the account's files and reservations in this data centre, including copies, in bytes.
     used_bytes: i64,
+    /// Present if the account is or owns an address that has attachments and another host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    other_host: Option<AttachmentCopies>,
+}
+
+/// How many of an address's attachments its other host has. A move to that host waits for all of them.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AttachmentCopies {
+    /// The files on this host that the other one needs.
+    files: u32,
+    /// How many of them it has.
+    copied: u32,
+    /// Why the others cannot be copied: an error code, the cause and the remedy.
+    obstacle: Option<String>,
 }
 
 /// A file to upload. Set either `peer` or `room`.
@@ -141,13 +155,19 @@ pub(super) async fn usage(
     let owner = rooms::actor("account", &account, None)?;
     let work = async {
         caller.service.accounts.require(&owner.account).await?;
-        Ok(caller.service.limits(&owner).await?)
+        let copies = caller.service.file_progress(&owner.account).await?;
+        Ok((caller.service.limits(&owner).await?, copies))
     };
-    let limits = caller.read("read_attachment_usage", work).await?;
+    let (limits, copies) = caller.read("read_attachment_usage", work).await?;
     Ok(Json(AttachmentUsage {
         file_bytes_max: limits.attachment_bytes_max,
         quota_bytes: limits.attachment_quota_bytes,
         used_bytes: limits.attachment_used_bytes,
+        other_host: copies.map(|(tally, obstacle)| AttachmentCopies {
+            files: tally.files,
+            copied: tally.copied,
+            obstacle,
+        }),
     }))
 }
 

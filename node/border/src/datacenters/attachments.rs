@@ -1,12 +1,20 @@
-//! Serves this data centre's attachments to the others, which have authorised their client already.
+//! Serves this data centre's attachments to the others, which have authorised their client already, and copies theirs.
 
+mod compare;
+
+use crate::Border;
+use bytes::Bytes;
 use std::sync::Arc;
-use tim_core::id::{AccountId, MessageKey};
+use tim_core::id::{AccountId, MessageKey, Slot};
 use tim_node_runtime::peers::malformed;
-use tim_node_service::attachments::Attachments;
+use tim_node_service::attachments::{Attachments, SentFile};
 use tim_node_service::{Error, Service};
 use tim_proto::border::v1::attachments_server::{self, AttachmentsServer};
-use tim_proto::border::v1::{ReadAttachmentRequest, ReadAttachmentResponse};
+use tim_proto::border::v1::{
+    ListAttachmentsRequest, ListAttachmentsResponse, ListedAttachment, ReadAttachmentRequest,
+    ReadAttachmentResponse,
+};
+use tim_store::attachment::ScanCursor;
 use tonic::{Request, Response, Status};
 
 #[derive(Debug)]
@@ -16,8 +24,58 @@ pub(crate) fn service(service: &Service) -> AttachmentsServer<Handler> {
     AttachmentsServer::new(Handler(Arc::clone(&service.attachments)))
 }
 
+/// Copies the peers' attachments for as long as the node runs.
+pub(super) async fn run(border: Border) {
+    let copies = Arc::clone(&border.service.attachments).run_copies();
+    let comparisons = border
+        .data_centers
+        .for_each_peer(|peer| Box::pin(compare::repeatedly(&border, peer)));
+    tokio::join!(copies, Box::pin(comparisons), Box::pin(follow_arrivals(&border)));
+}
+
+/// Queues the files of the messages that this node stores, without waiting for a comparison.
+async fn follow_arrivals(border: &Border) {
+    let (databases, attachments) = (&border.runtime.databases, &border.service.attachments);
+    loop {
+        for (conversation, seq) in databases.attachment_arrivals.take().await.into_keys() {
+            let queued = async {
+                if let Some(entry) = databases.entry_at(&conversation, seq).await? {
+                    attachments.want_replicated(conversation, &entry).await?;
+                }
+                Ok::<_, Error>(())
+            };
+            if let Err(error) = queued.await {
+                tracing::debug!(%error, "an attachment is left to the next comparison");
+            }
+        }
+    }
+}
+
 #[tonic::async_trait]
 impl attachments_server::Attachments for Handler {
+    async fn list_attachments(
+        &self,
+        request: Request<ListAttachmentsRequest>,
+    ) -> Result<Response<ListAttachmentsResponse>, Status> {
+        crate::caller(&request)?;
+        let after = match &request.get_ref().after[..] {
+            [] => ScanCursor::before(Slot(0)),
+            after => ScanCursor::decode(after).ok_or_else(malformed)?,
+        };
+        let page = self.0.list(after).await;
+        let (files, next) = page.map_err(|error| Status::unavailable(error.to_string()))?;
+        let encode = |file: SentFile| ListedAttachment {
+            sender: file.sender.as_str().to_owned(),
+            conversation: Bytes::copy_from_slice(&file.conversation.0),
+            message: Bytes::copy_from_slice(&file.message.0),
+            client_id: file.client_id,
+        };
+        Ok(Response::new(ListAttachmentsResponse {
+            attachments: files.into_iter().map(encode).collect(),
+            next: next.map(|next| next.encode().into()).unwrap_or_default(),
+        }))
+    }
+
     async fn read_attachment(
         &self,
         request: Request<ReadAttachmentRequest>,

@@ -8,6 +8,7 @@ mod attachments;
 mod handles;
 mod join;
 pub mod link;
+mod mailboxes;
 mod receiving;
 mod sessions;
 mod shipping;
@@ -28,6 +29,7 @@ impl Border {
             .add_service(sweep::service(Arc::clone(&self.runtime)))
             .add_service(accounts::service(&self.service))
             .add_service(attachments::service(&self.service))
+            .add_service(mailboxes::service(self))
             .add_service(sessions::service(self))
     }
 
@@ -50,6 +52,10 @@ impl Border {
             (
                 "border accounts",
                 self.when_replicating(accounts::run(Arc::clone(&self.service))),
+            ),
+            (
+                "border attachments",
+                self.when_replicating(attachments::run(self.clone())),
             ),
             ("border sessions", Box::pin(sessions::run(self.clone()))),
         ]

@@ -1,10 +1,16 @@
-//! Serves this cluster's attachments to the other hosts of their conversations, which authorise their own clients.
+//! Serves this cluster's attachments to the other hosts of their conversations, which authorise their own clients, and copies
+//! those that a hosted address has sent through its other host.
 
 use super::access::{Access, Evidence};
 use super::{Federation, caller};
+use bytes::Bytes;
+use std::sync::Arc;
 use tim_core::border::shipping::Answer;
-use tim_core::id::MessageKey;
+use tim_core::feature::Feature;
+use tim_core::id::{ConversationId, MessageKey, Seq};
+use tim_federation::{Address, ClusterId, Conversation};
 use tim_node_runtime::peers::malformed;
+use tim_node_service::Error;
 use tim_node_service::attachments::PIECE_BYTES_MAX;
 use tim_peer::shipments::{decode_address, decode_name};
 use tim_proto::federation::v1::attachments_server::{Attachments, AttachmentsServer};
@@ -24,6 +30,70 @@ fn unavailable<E>(_: E) -> Status {
     Status::unavailable("the attachment cannot be read; retry later")
 }
 
+/// Copies attachments for as long as the node runs.
+pub(super) async fn run(federation: Federation) {
+    let follow_arrivals = async {
+        loop {
+            for message in federation
+                .runtime
+                .databases
+                .attachment_arrivals
+                .take()
+                .await
+                .into_keys()
+            {
+                if let Err(error) = Box::pin(queue_copy(&federation, message)).await {
+                    tracing::debug!(%error, "an attachment is left to the other host's next offer");
+                }
+            }
+        }
+    };
+    let copies = Arc::clone(&federation.service.attachments).run_copies();
+    tokio::join!(copies, Box::pin(follow_arrivals));
+}
+
+/// Queues the file of a stored message if this cluster is one of its sender's two hosts.
+async fn queue_copy(
+    federation: &Federation,
+    (conversation, seq): (ConversationId, Seq),
+) -> Result<(), Error> {
+    let service = &federation.service;
+    if let Some(entry) = federation.runtime.databases.entry_at(&conversation, seq).await?
+        && let Some(sender) = Address::of(&entry.sender)
+        && let Some(host) = service.current_host(&sender).await?
+        && let Some(other) = service.other_host(&host)
+    {
+        let source = (&federation.network, other);
+        service
+            .attachments
+            .want_from_host(source, conversation, &entry)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns whether a peer may read a sender's files in a conversation, and whether that is as the sender's other host.
+async fn authorise(
+    federation: &Federation,
+    peer: ClusterId,
+    (conversation, sender): (Conversation, Address),
+) -> Result<(bool, bool), Status> {
+    let host = federation
+        .service
+        .current_host(&sender)
+        .await
+        .map_err(unavailable)?;
+    // It also copies the files in rooms that the sender has left.
+    if host.is_some_and(|host| host.record.hosts.contains(&peer)) {
+        return Ok((true, true));
+    }
+    match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
+        Ok(access) => Ok((access.may_read, false)),
+        Err(Answer::Refused(_)) => Ok((false, false)),
+        Err(answer) => Err(unavailable(answer)),
+    }
+}
+
 #[tonic::async_trait]
 impl Attachments for Handler {
     async fn read_piece(
@@ -33,25 +103,31 @@ impl Attachments for Handler {
         let (peer, federation) = (caller(&request)?, &self.0);
         let request = request.into_inner();
         let conversation = decode_name(request.conversation.as_ref()).ok_or_else(malformed)?;
-        let sender = decode_address(&request.sender).ok_or_else(malformed)?.account();
+        let address = decode_address(&request.sender).ok_or_else(malformed)?;
+        let sender = address.account();
         let id = MessageKey(request.attachment[..].try_into().map_err(|_| malformed())?);
         let length = request.length.min(PIECE_BYTES_MAX);
         federation.network.charge(peer, 0, length as usize).await;
 
         let attachments = &federation.service.attachments;
-        let download =
-            match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
-                Ok(access) if access.may_read => {
-                    Box::pin(attachments.locate_sent(&sender, conversation.id(), id)).await
-                }
-                Ok(_) | Err(Answer::Refused(_)) => Ok(None),
-                Err(answer) => return Err(unavailable(answer)),
-            };
+        let (may_read, is_other_host) =
+            Box::pin(authorise(federation, peer, (conversation, address))).await?;
+        let download = match may_read {
+            true => attachments.locate_sent(&sender, conversation.id(), id).await,
+            false => Ok(None),
+        };
         let Some(download) = download.map_err(unavailable)? else {
             return Ok(Response::new(ReadPieceResponse::default()));
         };
         let data = Box::pin(attachments.read_piece(&download, request.offset, length)).await;
+        let features = federation.runtime.databases.store().features();
+        let mut sha256 = Bytes::new();
+        if request.wants_sha256 && is_other_host && features.enables(Feature::ReplicatedAttachments) {
+            let hash = attachments.sha256(&sender, &download).await;
+            sha256 = Bytes::copy_from_slice(&hash.map_err(unavailable)?);
+        }
         Ok(Response::new(ReadPieceResponse {
+            sha256,
             found: true,
             size: download.size,
             data: data.map_err(unavailable)?,

@@ -5,6 +5,7 @@
 
 mod change;
 mod copy;
+mod files;
 mod leave;
 mod other_host;
 mod server;
@@ -137,10 +138,16 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
         Ok(work) if work == [Work::Sync] && kind == Kind::Sync => {
             ("done", Next::RepeatAt(now_ms + SYNC_INTERVAL_MS))
         }
-        Ok(work) => (
-            "done",
-            Next::Done(work.into_iter().map(|work| work.of(address)).collect()),
-        ),
+        Ok(work) => match &work[..] {
+            [next @ Work::Files(pass)] => {
+                let task = Box::new(next.clone().of(address));
+                ("done", Next::ContinueAt(task, now_ms + files::delay_ms(pass)))
+            }
+            _ => (
+                "done",
+                Next::Done(work.into_iter().map(|work| work.of(address)).collect()),
+            ),
+        },
         Err(Retry(reason)) if attempt.age_ms > EXPIRY_MS && expires(kind) => {
             tracing::warn!(
                 ?kind,
@@ -188,6 +195,7 @@ impl Attempt<'_> {
             Work::Handover(scope) => Box::pin(self.hand_over(*scope)).await,
             Work::Close(sent) => Box::pin(self.close(*sent)).await,
             Work::Withdraw(scope, sent) => Box::pin(self.withdraw(*scope, *sent)).await,
+            Work::Files(pass) => Box::pin(self.offer_files(pass)).await,
             Work::Erase => Box::pin(self.erase()).await,
         }
     }

@@ -64,6 +64,7 @@ impl Federation {
         let mut tasks = self.network.tasks();
         tasks.push(("federation shipping", Box::pin(shipping::run(self.clone()))));
         tasks.push(("federation hosting", Box::pin(hosting::run(self.clone()))));
+        tasks.push(("federation attachments", Box::pin(attachments::run(self.clone()))));
         let when_active = |(name, task): (&'static str, BoxFuture<'static, ()>)| {
             let network = Arc::clone(&self.network);
             let delayed: BoxFuture<'static, ()> = Box::pin(async move {

@@ -4,6 +4,7 @@ use super::Databases;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Seq};
+use tim_core::placement::SLOT_COUNT;
 use tim_store::Removal;
 use tim_store::attachment::{Attachment, Carrier, Exceeded, MessageState, Quota, ScanCursor, Usage};
 
@@ -81,6 +82,50 @@ impl Databases {
         let page = self.database(name)?.scan_attachments(after).await;
         self.note(name, &page, false);
         page.map_err(|error| error.report())
+    }
+
+    /// Returns a page of the cluster's records in the order of their slots, and the cursor for the next one.
+    #[crate::boxed]
+    pub async fn list_attachments(
+        &self,
+        after: ScanCursor,
+    ) -> Result<(Vec<Attachment>, Option<ScanCursor>), Report> {
+        let map = self.map();
+        let (name, until) = (&map.range_of(after.slot()).database, map.end_of(after.slot()));
+        let page = self
+            .database(name)?
+            .scan_attachments_until(Some(after), until)
+            .await;
+        self.note(name, &page, false);
+        let (records, next) = page.map_err(|error| error.report())?;
+        let next_range = (until.0 < SLOT_COUNT).then(|| ScanCursor::before(until));
+        Ok((records, next.or(next_range)))
+    }
+
+    /// See [`tim_store::Database::attachments_of`].
+    #[crate::boxed]
+    pub async fn attachments_of(
+        &self,
+        owner: &AccountId,
+        after: Option<[u8; 16]>,
+    ) -> Result<(Vec<Attachment>, Option<[u8; 16]>), Report> {
+        self.at(owner.as_bytes(), false, |database, epoch| async move {
+            database.attachments_of(epoch, owner, after).await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::find_carrier`].
+    #[crate::boxed]
+    pub async fn find_carrier(
+        &self,
+        conversation: &ConversationId,
+        carrier: Carrier,
+    ) -> Result<(MessageState, Seq), Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            database.find_carrier(epoch, conversation, carrier).await
+        })
+        .await
     }
 
     /// Returns the entry at a position in a conversation's log, which may be a tombstone.

@@ -8,6 +8,7 @@ use tim_core::conversation::{
 };
 use tim_core::feature::Feature;
 use tim_core::id::ConversationId;
+use tim_wire::extension::message::ATTACHMENT;
 
 /// The most affected accounts that wait per conversation.
 const AFFECTED_MAX: usize = 2_000;
@@ -19,6 +20,12 @@ fn retried(known: &KnownEntry) -> Outcome<'_> {
         moves: None,
         is_retry: true,
     }
+}
+
+/// Searches an encoded message for the key, which is cheaper than decoding it.
+fn may_have_attachment(body: &[u8]) -> bool {
+    let key = ATTACHMENT.as_bytes();
+    body.windows(key.len()).any(|window| window == key)
 }
 
 impl Databases {
@@ -70,6 +77,14 @@ impl Databases {
                 }
                 if submission.operation == Operation::Room(RoomOperation::Cancel) {
                     self.cancellations.push(submission.conversation, |()| ());
+                }
+                if (submission.replicated.is_some() || submission.federated.is_some())
+                    && entry.kind.is_message()
+                    && may_have_attachment(&entry.body)
+                    && self.store.features().enables(Feature::ReplicatedAttachments)
+                {
+                    self.attachment_arrivals
+                        .push((submission.conversation, entry.seq), |()| ());
                 }
                 let outcome = Outcome {
                     kind: entry.kind,

@@ -82,6 +82,17 @@ impl PeerState {
     }
 }
 
+/// The stages before a configured retirement is recorded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Retirement {
+    #[default]
+    NotRequested,
+    /// The peer may have attachments that this data centre lacks.
+    Waiting,
+    /// Its attachments are here, or cannot be reached.
+    Ready,
+}
+
 /// A peer as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerStatus {
@@ -91,6 +102,8 @@ pub struct PeerStatus {
     pub since_unix_ms: i64,
     /// Covers only the databases for which this node is the gateway.
     pub backlog: Backlog,
+    /// Its attachments that this data centre lacks. Only one node counts them.
+    pub files_missing: u64,
     pub clock_offset_ms: Option<i64>,
     pub cause: Option<Report>,
 }
@@ -102,6 +115,9 @@ pub(super) struct Peer {
     pub(super) link: Link,
     pub(super) backlogs: BTreeMap<DatabaseName, Backlog>,
     pub(super) errors: BTreeMap<&'static str, Report>,
+    pub(super) files_missing: u64,
+    pub(super) files_cause: Option<Report>,
+    pub(super) retirement: Retirement,
     state: PeerState,
     since_unix_ms: i64,
     /// The code that was logged last.
@@ -116,6 +132,9 @@ impl Peer {
             link: Link::Connecting,
             backlogs: BTreeMap::new(),
             errors: BTreeMap::new(),
+            files_missing: 0,
+            files_cause: None,
+            retirement: Retirement::NotRequested,
             state: PeerState::Unreachable,
             since_unix_ms: clock::wall_ms(),
             logged: None,
@@ -128,6 +147,7 @@ impl Peer {
             self.link = Link::Connecting;
             self.backlogs.clear();
             self.errors.clear();
+            (self.files_missing, self.files_cause) = (0, None);
         }
         self.refresh();
     }
@@ -171,6 +191,7 @@ impl Peer {
             state: self.state,
             since_unix_ms: self.since_unix_ms,
             backlog: self.backlog(),
+            files_missing: self.files_missing,
             clock_offset_ms: self.connection().map(|connection| connection.clock_offset_ms),
             cause: self.cause(),
         }
@@ -193,6 +214,13 @@ impl Peer {
     }
 
     fn cause(&self) -> Option<Report> {
+        match self.retirement {
+            Retirement::NotRequested => self.link_cause().or_else(|| self.files_cause.clone()),
+            Retirement::Waiting | Retirement::Ready => self.files_cause.clone().or_else(|| self.link_cause()),
+        }
+    }
+
+    fn link_cause(&self) -> Option<Report> {
         if let Link::Down(report) = &self.link {
             return Some(report.clone());
         }

@@ -1,6 +1,7 @@
-//! Reads the attachment of a message, from the local store or from the data centre or cluster that received it.
+//! Reads the attachment of a message, from the local store or from another data centre or cluster.
 
 use super::foreign::{ENCRYPTED, Foreign};
+use super::records::copy_id;
 use super::{Attachments, Permit, attachment_id, object_name};
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
@@ -12,12 +13,12 @@ use std::time::Duration;
 use tim_blobs::FileKey;
 use tim_catalogue::node::DATA_CENTER_UNREACHABLE;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber, MessageKey};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, MessageKey, Mid};
 use tim_federation::{Address, Conversation};
 use tim_node_network::Network;
 use tim_proto::border::v1::attachments_client::AttachmentsClient;
 use tim_proto::border::v1::{ReadAttachmentRequest, ReadAttachmentResponse};
-use tim_store::attachment::{AttachmentState, MessageState};
+use tim_store::attachment::{Attachment, MessageState};
 use tim_telemetry::{attribute, names};
 
 /// The most content that one call to another data centre or cluster returns.
@@ -38,9 +39,41 @@ pub struct Download {
 }
 
 enum Source {
-    Local(FileKey),
+    /// With the ID of the record, which differs for a copy from another host.
+    Local(MessageKey, FileKey),
     Remote(DataCenterNumber, ReadAttachmentRequest),
     Foreign(Foreign),
+}
+
+impl Download {
+    /// Returns `None` unless the record's content may be served.
+    fn local(id: MessageKey, record: Attachment) -> Option<Self> {
+        Some(Self {
+            id,
+            source: Source::Local(record.id, record.content_key()?),
+            name: record.name,
+            media_type: record.media_type,
+            size: record.size,
+        })
+    }
+
+    pub(super) async fn foreign(id: MessageKey, source: Foreign) -> Result<Self, Error> {
+        Ok(Self {
+            id,
+            name: ENCRYPTED.0.to_owned(),
+            media_type: ENCRYPTED.1.to_owned(),
+            size: source.read(0, 0).await?.size,
+            source: Source::Foreign(source),
+        })
+    }
+
+    /// Returns the ID of its record if the file is in this cluster.
+    pub(super) fn record(&self) -> Option<MessageKey> {
+        match self.source {
+            Source::Local(record, _) => Some(record),
+            Source::Remote(..) | Source::Foreign(_) => None,
+        }
+    }
 }
 
 /// Splits a range into the offsets and lengths of its pieces.
@@ -56,13 +89,29 @@ impl Attachments {
         if let Some(download) = self.locate_here(&entry.sender, entry.key).await? {
             return Ok(download);
         }
-        let peers = self.runtime.data_centers.as_ref().map(|all| all.peers());
-        let mut origins: Vec<_> = peers.into_iter().flatten().map(|peer| peer.number).collect();
         // A message from before replication does not name its origin.
-        origins.retain(|number| entry.mid.is_none_or(|mid| mid.origin() == *number));
+        let origins = self.peers_from(entry.mid.map(Mid::origin));
+        Box::pin(self.locate_at(origins, &entry.sender, entry.key)).await
+    }
+
+    /// Returns the other data centres, beginning with `first`.
+    pub(super) fn peers_from(&self, first: Option<DataCenterNumber>) -> Vec<DataCenterNumber> {
+        let peers = self.runtime.data_centers.as_ref().map(|all| all.peers());
+        let mut numbers: Vec<_> = peers.into_iter().flatten().map(|peer| peer.number).collect();
+        numbers.sort_by_key(|number| Some(*number) != first);
+        numbers
+    }
+
+    /// Finds a message's attachment in the first of these data centres that has it.
+    pub(super) async fn locate_at(
+        &self,
+        origins: Vec<DataCenterNumber>,
+        sender: &AccountId,
+        message: MessageKey,
+    ) -> Result<Download, Error> {
         let request = ReadAttachmentRequest {
-            sender: entry.sender.as_str().to_owned(),
-            message: Bytes::copy_from_slice(&entry.key.0),
+            sender: sender.as_str().to_owned(),
+            message: Bytes::copy_from_slice(&message.0),
             offset: 0,
             length: 0,
         };
@@ -71,7 +120,7 @@ impl Attachments {
             match self.call(origin, request.clone()).await {
                 Ok(found) => {
                     return Ok(Download {
-                        id: attachment_id(entry.key),
+                        id: attachment_id(message),
                         name: found.name,
                         media_type: found.media_type,
                         size: found.size,
@@ -96,18 +145,8 @@ impl Attachments {
             .runtime
             .databases
             .find_attachment(sender, attachment_id(message));
-        Ok(found.await?.and_then(|attachment| match attachment.state {
-            AttachmentState::Stored { key, carriers } if carriers.iter().any(|one| one.key == message) => {
-                Some(Download {
-                    id: attachment.id,
-                    name: attachment.name,
-                    media_type: attachment.media_type,
-                    size: attachment.size,
-                    source: Source::Local(key),
-                })
-            }
-            _ => None,
-        }))
+        let found = found.await?.filter(|found| found.is_carried_by(message));
+        Ok(found.and_then(|found| Download::local(found.id, found)))
     }
 
     /// Finds an address's attachment in this cluster or at the address's hosts.
@@ -126,16 +165,8 @@ impl Attachments {
         let mut error = AttachmentError::NotFound.into();
         for host in hosts {
             let source = Foreign::new(network, host, (conversation, sender), id);
-            match Box::pin(source.read(0, 0)).await {
-                Ok(found) => {
-                    return Ok(Download {
-                        id,
-                        name: ENCRYPTED.0.to_owned(),
-                        media_type: ENCRYPTED.1.to_owned(),
-                        size: found.size,
-                        source: Source::Foreign(source),
-                    });
-                }
+            match Box::pin(Download::foreign(id, source)).await {
+                Ok(download) => return Ok(download),
                 Err(Error::Attachment(_)) => {}
                 Err(unavailable) => error = unavailable,
             }
@@ -152,21 +183,15 @@ impl Attachments {
         conversation: ConversationId,
         id: MessageKey,
     ) -> Result<Option<Download>, Error> {
-        let found = self.runtime.databases.find_attachment(sender, id).await?;
-        let Some(attachment) = found.filter(|found| found.conversation == conversation) else {
-            return Ok(None);
-        };
-        let is_live = self.message_state(&attachment).await? == MessageState::Live;
-        Ok(match attachment.state {
-            AttachmentState::Stored { key, .. } if is_live => Some(Download {
-                id,
-                name: attachment.name,
-                media_type: attachment.media_type,
-                size: attachment.size,
-                source: Source::Local(key),
-            }),
-            _ => None,
-        })
+        for record in [id, copy_id(sender, conversation, id)] {
+            let found = self.runtime.databases.find_attachment(sender, record).await?;
+            if let Some(found) = found.filter(|found| found.conversation == conversation)
+                && self.message_state(&found).await? == MessageState::Live
+            {
+                return Ok(Download::local(id, found));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns at most [`PIECE_BYTES_MAX`] of the content, for another data centre or cluster.
@@ -207,8 +232,8 @@ impl Attachments {
     pub async fn read(self: &Arc<Self>, download: &Download, range: Range<u64>) -> Result<Content, Error> {
         let (this, end) = (Arc::clone(self), range.end.min(download.size));
         match &download.source {
-            Source::Local(key) => {
-                let name = object_name(download.id);
+            Source::Local(record, key) => {
+                let name = object_name(*record);
                 let content = self.blobs().await?.read(&name, key, download.size, range).await;
                 let content = content.map_err(|error| self.store_failed(&error))?;
                 Ok(content.map_err(move |error| this.store_failed(&error)).boxed())

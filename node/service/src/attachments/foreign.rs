@@ -1,9 +1,10 @@
-//! Reads an address's attachment from the cluster that received it.
+//! Reads an address's attachment from one of its hosts.
 
 use super::download::{PIECE_BYTES_MAX, PIECE_TIMEOUT};
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_UNAVAILABLE;
 use tim_core::id::MessageKey;
 use tim_federation::{Address, ClusterId, Conversation};
@@ -14,6 +15,9 @@ use tim_proto::federation::v1::{ReadPieceRequest, ReadPieceResponse};
 
 /// The name and media type of every attachment of an address. The real ones are in the encrypted message.
 pub(crate) const ENCRYPTED: (&str, &str) = ("encrypted", "application/octet-stream");
+
+/// The slowest rate at which a host is expected to hash a file, in bytes per second.
+const HASHED_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// An attachment in another cluster.
 #[derive(Clone)]
@@ -36,6 +40,7 @@ impl Foreign {
             attachment: Bytes::copy_from_slice(&id.0),
             offset: 0,
             length: 0,
+            wants_sha256: false,
         };
         let network = Arc::clone(network);
         Self {
@@ -52,16 +57,27 @@ impl Foreign {
             length,
             ..self.request.clone()
         };
+        self.call(request, PIECE_TIMEOUT).await
+    }
+
+    /// Returns the host's hash of the file. It is empty if the host is too old to compute one.
+    pub(super) async fn sha256(&self, size: u64) -> Result<Bytes, Error> {
+        let request = ReadPieceRequest {
+            wants_sha256: true,
+            ..self.request.clone()
+        };
+        let limit = PIECE_TIMEOUT + Duration::from_secs(size / HASHED_BYTES_PER_SECOND);
+        Ok(self.call(request, limit).await?.sha256)
+    }
+
+    async fn call(&self, request: ReadPieceRequest, limit: Duration) -> Result<ReadPieceResponse, Error> {
+        let length = request.length;
         let call = async {
             let client = AttachmentsClient::new(self.network.channel(self.host).await.ok()?);
             let mut client = client.max_decoding_message_size(2 * PIECE_BYTES_MAX as usize);
             Some(client.read_piece(request).await.ok()?.into_inner())
         };
-        match tokio::time::timeout(PIECE_TIMEOUT, Box::pin(call))
-            .await
-            .ok()
-            .flatten()
-        {
+        match tokio::time::timeout(limit, Box::pin(call)).await.ok().flatten() {
             Some(response) if !response.found => Err(AttachmentError::NotFound.into()),
             Some(response) if response.data.len() == length as usize => Ok(response),
             _ => {

@@ -5,12 +5,15 @@
 
 use super::{Attachments, object_name};
 use crate::error::{AttachmentError, Error};
+use sha2::{Digest as _, Sha256};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
 use tim_node_runtime::{clock, random};
-use tim_store::attachment::{Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota};
+use tim_store::attachment::{
+    Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication,
+};
 
 /// Bounds the rows that a reservation sums up.
-const FILES_PER_ACCOUNT_MAX: u64 = 100_000;
+pub(super) const FILES_PER_ACCOUNT_MAX: u64 = 100_000;
 const PENDING_PER_ACCOUNT_MAX: u64 = 32;
 /// The bits of a message key that number the messages submitted with one attachment. They are 0 in its ID.
 const ATTEMPT_BITS: u8 = 0b111;
@@ -21,6 +24,12 @@ const CONFLICTS_MAX: usize = 4;
 pub(crate) fn attachment_id(mut message: MessageKey) -> MessageKey {
     message.0[15] &= !ATTEMPT_BITS;
     message
+}
+
+/// Returns the ID of the copy of an address's attachment. Another cluster has chosen `id`, which must not name a local file.
+pub(super) fn copy_id(sender: &AccountId, conversation: ConversationId, id: MessageKey) -> MessageKey {
+    let hash = Sha256::digest([&conversation.0[..], &id.0, sender.as_bytes()].concat());
+    attachment_id(MessageKey(std::array::from_fn(|index| hash[index])))
 }
 
 pub(crate) fn parse_id(text: &str) -> Option<MessageKey> {
@@ -83,6 +92,7 @@ impl Attachments {
             expires_ms: self.deadline_ms(),
             state: AttachmentState::Reserved,
             version: 0,
+            replication: Replication::default(),
         };
         let quota = Quota {
             bytes: config.quota_bytes,
@@ -105,10 +115,19 @@ impl Attachments {
         }))
     }
 
-    /// Returns a record that has not been released.
+    /// Returns an upload that has not been released. Clients cannot write to a copy or send it.
     pub(crate) async fn find(&self, owner: &AccountId, id: MessageKey) -> Result<Attachment, Error> {
+        let found = self.find_any(owner, id).await?;
+        match found.replication.copy_of {
+            None => Ok(found),
+            Some(_) => Err(AttachmentError::NoSuchUpload.into()),
+        }
+    }
+
+    /// Returns an upload or a copy that has not been released.
+    pub(super) async fn find_any(&self, owner: &AccountId, id: MessageKey) -> Result<Attachment, Error> {
         let found = self.runtime.databases.find_attachment(owner, id).await?;
-        let found = found.filter(|found| !matches!(found.state, AttachmentState::Released { .. }));
+        let found = found.filter(|found| !found.is_released());
         Ok(found.ok_or(AttachmentError::NoSuchUpload)?)
     }
 
@@ -201,10 +220,15 @@ impl Attachments {
             AttachmentState::Reserved | AttachmentState::Stored { .. } => (None, false),
             AttachmentState::Receiving { multipart } => (multipart.clone(), false),
             AttachmentState::Released { multipart } => (multipart.clone(), true),
+            AttachmentState::Partial(_) => (None, false),
+            AttachmentState::PartialReleased(_) => (None, true),
         };
         if !is_released {
-            attachment.state = AttachmentState::Released {
-                multipart: multipart.clone(),
+            attachment.state = match attachment.state {
+                AttachmentState::Partial(parts) => AttachmentState::PartialReleased(parts),
+                _ => AttachmentState::Released {
+                    multipart: multipart.clone(),
+                },
             };
             (attachment.name, attachment.media_type) = Default::default();
             if !databases.replace_attachment(&mut attachment).await? {
@@ -213,6 +237,9 @@ impl Attachments {
             self.deleted.add(1, &[]);
         }
         let (blobs, name) = (self.blobs().await?, object_name(attachment.id));
+        if let AttachmentState::PartialReleased(parts) = &attachment.state {
+            Box::pin(self.delete_parts(&name, parts)).await?;
+        }
         let deleted = Box::pin(blobs.delete(&name, multipart.as_deref())).await;
         deleted.map_err(|error| self.store_failed(&error))?;
         // During a repartition the row stays, for a later sweep.

@@ -1,26 +1,50 @@
 //! Deletes attachments whose message is gone, and uploads that have expired.
 //!
+//! [`is_garbage`] is the only rule, for uploads and copies alike. A periodic scan applies it to every record, and the other tasks
+//! apply it sooner.
+//!
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
 
 use super::{Attachments, attachment_id};
 use crate::chat::PAGE_MESSAGES_MAX;
 use crate::error::Error;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, Mid, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, Seq};
+use tim_federation::Address;
 use tim_node_runtime::session::Envelope;
 use tim_node_runtime::{clock, random};
-use tim_store::attachment::{Attachment, AttachmentState, MessageState};
+use tim_store::attachment::{Attachment, MessageState};
 use tim_wire::extension::message::ATTACHMENT;
 use tokio::time::sleep;
 
 /// The pause after each page of a scan.
 const PAGE_PAUSE: Duration = Duration::from_millis(200);
-/// The pause after each page of a cancelled room's messages.
-const ROOM_PAGE_PAUSE: Duration = Duration::from_millis(10);
+/// The pause after each page of a cancelled room's messages, or of one account's records.
+const SHORT_PAUSE: Duration = Duration::from_millis(10);
 /// The wait after a failure, and between checks of whether this node may scan.
 const BACKOFF: Duration = Duration::from_secs(2);
+/// How long an unfinished copy waits for its source after it has expired, in milliseconds: 7 days.
+const UNFINISHED_COPY_MS: i64 = 7 * 24 * 3_600_000;
+
+/// The keys of erased messages, by sender.
+type Erased = HashMap<AccountId, HashSet<MessageKey>>;
+
+/// A file exists only while its message is live in this cluster, or while an upload waits for its message.
+fn is_garbage(attachment: &Attachment, message: MessageState, now_ms: i64) -> bool {
+    let is_copy = attachment.replication.copy_of.is_some();
+    let is_abandoned = is_copy
+        && attachment.content_key().is_none()
+        && attachment.expires_ms.saturating_add(UNFINISHED_COPY_MS) < now_ms;
+    match message {
+        MessageState::Live => attachment.is_released() || is_abandoned,
+        MessageState::Erased => true,
+        // A copy is made only after its message has been stored.
+        MessageState::Absent => attachment.is_released() || is_copy || attachment.expires_ms < now_ms,
+    }
+}
 
 /// Runs until the process ends.
 #[crate::boxed]
@@ -85,18 +109,64 @@ impl Attachments {
     /// Deletes the attachments of messages that this node has erased, without waiting for a scan.
     async fn follow_erasures(&self) {
         loop {
-            for (conversation, seq) in self.runtime.databases.erasures.take().await.into_keys() {
-                if let Err(error) = Box::pin(self.sweep_erased(conversation, seq)).await {
+            let mut of_addresses = Erased::new();
+            for message in self.runtime.databases.erasures.take().await.into_keys() {
+                if let Err(error) = Box::pin(self.sweep_erased(message, &mut of_addresses)).await {
+                    tracing::debug!(%error, "an erased message is left to the next scan");
+                }
+            }
+            for (sender, keys) in of_addresses {
+                let is_erased =
+                    |record: &Attachment| record.carriers().iter().any(|one| keys.contains(&one.key));
+                if let Err(error) = Box::pin(self.sweep_owner(&sender, &is_erased, clock::wall_ms())).await {
                     tracing::debug!(%error, "an erased message is left to the next scan");
                 }
             }
         }
     }
 
-    async fn sweep_erased(&self, conversation: ConversationId, seq: Seq) -> Result<(), Error> {
-        match self.runtime.databases.entry_at(&conversation, seq).await? {
-            Some(entry) => self.sweep_entry(&entry).await,
-            None => Ok(()),
+    /// The key of a message from another host does not lead to its copy, so this adds such a message to `of_addresses`.
+    async fn sweep_erased(
+        &self,
+        (conversation, seq): (ConversationId, Seq),
+        of_addresses: &mut Erased,
+    ) -> Result<(), Error> {
+        if let Some(entry) = self.runtime.databases.entry_at(&conversation, seq).await?
+            && !self.sweep_entry(&entry).await?
+            && Address::of(&entry.sender).is_some()
+        {
+            of_addresses.entry(entry.sender).or_default().insert(entry.key);
+        }
+        Ok(())
+    }
+
+    /// Deletes the files of an address whose conversations this cluster has erased, and its unsent uploads.
+    #[crate::boxed]
+    pub async fn sweep_departed(&self, address: Address) {
+        if let Err(error) = Box::pin(self.sweep_owner(&address.account(), &|_| true, i64::MAX)).await {
+            tracing::debug!(%error, "an address's attachments are left to the next scan");
+        }
+    }
+
+    async fn sweep_owner(
+        &self,
+        owner: &AccountId,
+        is_selected: &(dyn Fn(&Attachment) -> bool + Sync),
+        now_ms: i64,
+    ) -> Result<(), Error> {
+        let mut after = None;
+        loop {
+            let (page, next) = self.runtime.databases.attachments_of(owner, after).await?;
+            for attachment in page {
+                if is_selected(&attachment) {
+                    Box::pin(self.sweep_at(attachment, now_ms)).await?;
+                }
+            }
+            after = next;
+            if after.is_none() {
+                return Ok(());
+            }
+            sleep(SHORT_PAUSE).await;
         }
     }
 
@@ -122,16 +192,18 @@ impl Attachments {
                 Some(Mid(oldest @ 2..)) => up_to = Some(Mid(oldest - 1)),
                 _ => return Ok(()),
             }
-            sleep(ROOM_PAGE_PAUSE).await;
+            sleep(SHORT_PAUSE).await;
         }
     }
 
-    async fn sweep_entry(&self, entry: &Entry) -> Result<(), Error> {
+    /// Returns whether the entry's key leads to a record.
+    async fn sweep_entry(&self, entry: &Entry) -> Result<bool, Error> {
         let (databases, id) = (&self.runtime.databases, attachment_id(entry.key));
-        if let Some(attachment) = databases.find_attachment(&entry.sender, id).await? {
-            Box::pin(self.sweep(attachment)).await?;
-        }
-        Ok(())
+        let Some(attachment) = databases.find_attachment(&entry.sender, id).await? else {
+            return Ok(false);
+        };
+        Box::pin(self.sweep(attachment)).await?;
+        Ok(true)
     }
 
     /// Deletes an account's expired uploads. Returns whether there were any.
@@ -144,16 +216,67 @@ impl Attachments {
     }
 
     /// Deletes an attachment that is no longer needed, and returns whether it did.
-    async fn sweep(&self, attachment: Attachment) -> Result<bool, Error> {
+    pub(super) async fn sweep(&self, attachment: Attachment) -> Result<bool, Error> {
         // The time is read first, so that a message which is stored just before the deadline is seen.
-        let has_expired = attachment.expires_ms < clock::wall_ms();
-        let is_garbage = match self.message_state(&attachment).await? {
-            MessageState::Live => false,
-            MessageState::Erased => true,
-            MessageState::Absent => {
-                has_expired || matches!(attachment.state, AttachmentState::Released { .. })
-            }
+        self.sweep_at(attachment, clock::wall_ms()).await
+    }
+
+    async fn sweep_at(&self, attachment: Attachment, now_ms: i64) -> Result<bool, Error> {
+        let message = self.message_state(&attachment).await?;
+        Ok(is_garbage(&attachment, message, now_ms) && Box::pin(self.delete(attachment)).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use MessageState::{Absent, Erased, Live};
+    use tim_core::id::ContentHash;
+    use tim_store::attachment::{AttachmentState, Carrier, Replication};
+
+    #[test]
+    fn a_file_lasts_as_long_as_its_message() {
+        let carrier = Carrier {
+            key: MessageKey::default(),
+            client_id: None,
+            content: ContentHash::default(),
         };
-        Ok(is_garbage && Box::pin(self.delete(attachment)).await?)
+        let stored = AttachmentState::Stored {
+            key: [0; 32],
+            carriers: vec![carrier],
+        };
+        let released = AttachmentState::Released { multipart: None };
+        // Whether it is garbage at once, after its expiry, and a week later.
+        let (never, always) = ([false; 3], [true; 3]);
+        for (is_copy, state, message, expected) in [
+            (false, &stored, Live, never),
+            (false, &stored, Erased, always),
+            (false, &stored, Absent, [false, true, true]),
+            (true, &stored, Live, never),
+            (true, &stored, Erased, always),
+            (true, &stored, Absent, always),
+            (true, &AttachmentState::Reserved, Live, [false, false, true]),
+            (true, &AttachmentState::Reserved, Erased, always),
+            (true, &released, Live, always),
+        ] {
+            let attachment = Attachment {
+                owner: AccountId::system(),
+                id: carrier.key,
+                conversation: ConversationId([0; 16]),
+                name: String::new(),
+                media_type: String::new(),
+                size: 1,
+                expires_ms: 1,
+                state: state.clone(),
+                version: 1,
+                replication: Replication {
+                    copy_of: is_copy.then_some(carrier),
+                    ..Replication::default()
+                },
+            };
+            let results =
+                [0, 2, 2 + UNFINISHED_COPY_MS].map(|now_ms| is_garbage(&attachment, message, now_ms));
+            assert_eq!(results, expected, "copy: {is_copy}, {message:?}");
+        }
     }
 }

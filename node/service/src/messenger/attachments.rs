@@ -1,5 +1,7 @@
 //! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
+mod resume;
+
 use super::{Chat, Visibility};
 use crate::accounts::access::Access;
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
@@ -119,7 +121,7 @@ impl Service {
         })
     }
 
-    /// Reserves quota for a file, and returns the path to `PUT` it to.
+    /// Reserves quota for a file, and returns the path to upload it to.
     #[crate::boxed]
     pub async fn begin_upload(
         &self,
@@ -153,6 +155,10 @@ impl Service {
             name: attachment.name,
             media_type: attachment.media_type,
             size: signed(size),
+            resumable: self
+                .require_feature(Feature::ResumableUploads)
+                .ok()
+                .map(|()| true),
             ..self.issue(&ticket)?
         })
     }

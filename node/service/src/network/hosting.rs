@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use tim_catalogue::{Report, protocol};
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, RoomName, Scope};
-use tim_store::hosting_task::{Kind, Subject, Task, Work};
+use tim_store::hosting_task::{FilesPass, Kind, Subject, Task, Work};
 use tim_store::{Host, HostingState, Listed, ListedConversation};
 
 impl Service {
@@ -125,6 +125,16 @@ impl Service {
         };
         let entries: Vec<(AccountId, ListedConversation)> = scopes.iter().map(entry).collect();
         self.runtime.databases.list_all(&entries).await.map(drop)
+    }
+
+    /// Returns the state of the task that offers an address's attachments to its other host.
+    #[crate::boxed]
+    pub async fn files_pass(&self, address: Address) -> Result<Option<FilesPass>, Report> {
+        let task = self.tasks_of(address, &[Kind::Files], 1).await?.pop();
+        Ok(task.and_then(|task| match task.work {
+            Work::Files(pass) => Some(*pass),
+            _ => None,
+        }))
     }
 
     /// Returns whether an address has a queued task of one of the kinds.

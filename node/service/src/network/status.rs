@@ -4,9 +4,12 @@ use crate::error::{Error, NetworkError};
 use crate::service::Service;
 use bytes::Bytes;
 use std::time::Duration;
-use tim_core::id::AccountId;
-use tim_federation::{ClusterId, HostRecord, Signed};
+use tim_catalogue::protocol::ADDRESS_FILES_STALLED;
+use tim_core::id::{AccountId, Mid};
+use tim_federation::{ClusterId, HostRecord, Scope, Signed};
 use tim_node_network::{Invitation, Network};
+use tim_store::attachment::Obstacle;
+use tim_store::hosting_task::FileTally;
 use tim_store::{Host, HostingState};
 use tim_wire::extension::{TimHost, TimNetwork, hosting};
 
@@ -26,13 +29,48 @@ impl Service {
             HostingState::Leaving | HostingState::Erasing => hosting::LEAVING,
         });
         let (conversations, copied) = self.transfer_progress(&host).await?.unzip();
+        let (files, files_obstacle) = Box::pin(self.files_of(&host)).await?.unzip();
         Ok(TimNetwork {
+            files: files.map(|tally| tally.files.cast_signed()),
+            files_copied: files.map(|tally| tally.copied.cast_signed()),
+            files_obstacle: files_obstacle.flatten(),
             invitation: Some(network.invitation(&host.record.address)),
             state: state.map(str::to_owned),
             conversations: conversations.map(u32::cast_signed),
             copied: copied.map(u32::cast_signed),
             ..describe(network, Some(&host.record)).await
         })
+    }
+
+    /// For the address that an account is or owns, returns how many of its files the other host has, and why it lacks some.
+    #[crate::boxed]
+    pub async fn file_progress(
+        &self,
+        account: &AccountId,
+    ) -> Result<Option<(FileTally, Option<String>)>, Error> {
+        if self.network.is_none() {
+            return Ok(None);
+        }
+        match self.own_host(account).await? {
+            Some(host) => self.files_of(&host).await,
+            None => Ok(None),
+        }
+    }
+
+    async fn files_of(&self, host: &Host) -> Result<Option<(FileTally, Option<String>)>, Error> {
+        let (address, Some(other)) = (host.record.address, self.other_host(host)) else {
+            return Ok(None);
+        };
+        let pass = self.files_pass(address).await?.filter(|pass| pass.other == other);
+        let Some(tally) = pass.and_then(|pass| pass.last) else {
+            return Ok(None);
+        };
+        let Some((obstacle, conversation, mid)) = tally.stalled else {
+            return Ok(Some((tally, None)));
+        };
+        let log = self.runtime.databases.signed_logs(&[conversation]).await?.pop();
+        let scope = log.flatten().map(|log| log.name.scope(address));
+        Ok(Some((tally, Some(explain(obstacle, scope, mid)))))
     }
 
     /// Looks up an address or invitation. If the lookup fails, a stored record is returned instead.
@@ -54,6 +92,39 @@ impl Service {
         };
         Ok(host.filter(|host| host.hosting.is_some()))
     }
+}
+
+/// Returns the code, the cause and the remedy.
+fn explain(obstacle: Obstacle, scope: Option<Scope>, Mid(mid): Mid) -> String {
+    let message = match scope {
+        Some(Scope::Direct(peer)) => format!("message {mid} to {peer}"),
+        Some(Scope::Room(room)) => format!("message {mid} in room {}", room.id().as_str()),
+        None => format!("message {mid}"),
+    };
+    let advice = match obstacle {
+        Obstacle::NoStore => {
+            "the other host has no attachment store: ask its administrator to configure one".to_owned()
+        }
+        Obstacle::OverQuota => format!(
+            "the file of {message} exceeds the other host's size limit or your quota there: revoke messages with \
+             attachments, or ask its administrator to raise attachments.file_bytes_max or attachments.quota_bytes"
+        ),
+        Obstacle::StoreFailed => {
+            "the other host cannot write files: ask its administrator to check its storage".to_owned()
+        }
+        Obstacle::Unreadable | Obstacle::Corrupt => format!(
+            "the other host cannot get an intact file of {message} from this host: ask this host's administrator to \
+             check the file and the connection, or revoke the message"
+        ),
+        Obstacle::Unsupported => {
+            "the other host is too old to copy files: ask its administrator to upgrade it".to_owned()
+        }
+        Obstacle::Unreachable => "the other host does not respond: wait until it returns".to_owned(),
+    };
+    let code = ADDRESS_FILES_STALLED.code;
+    format!(
+        "{code} {advice}. To move without these files, make the other host your only one (tim network join --only)"
+    )
 }
 
 async fn describe(network: &Network, record: Option<&Signed<HostRecord>>) -> TimNetwork {

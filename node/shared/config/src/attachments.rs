@@ -18,7 +18,7 @@ pub struct Attachments {
     pub s3: S3,
     /// Maximum size of one attachment, in bytes.
     pub file_bytes_max: u64,
-    /// Maximum total size of one account's attachments in this data centre, in bytes.
+    /// Maximum total size of one account's attachments, including copies from other data centres or its other host, in bytes.
     pub quota_bytes: u64,
     /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up to 5 MiB.
     pub uploads_max: u32,
@@ -28,7 +28,8 @@ pub struct Attachments {
     pub idle_timeout_millis: u64,
     /// Time allowed for an upload, and again for sending its message, in seconds. After that, the upload is deleted.
     pub pending_seconds: u64,
-    /// Delay between scans for expired uploads and for attachments whose message is gone, in seconds.
+    /// Delay between scans for expired uploads and for attachments whose message is gone, and between comparisons with each other data
+    /// centre, in seconds.
     pub sweep_interval_seconds: u64,
 }
 

@@ -2,7 +2,7 @@
 
 use tim_core::id::{AccountId, Epoch, MessageKey};
 
-use super::{Attachment, BY_KEY, FIRST_SETTLED_VERSION, Key, place};
+use super::{Attachment, BY_KEY, FIRST_SETTLED_VERSION, Key};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -56,7 +56,8 @@ impl Quota {
 }
 
 impl Database {
-    /// Inserts a new record if it fits the quota. Reservations of one account are serialised.
+    /// Inserts a new record if it fits the quota. Reservations of one account are serialised. If the record is a copy
+    /// that exists already, it does nothing.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] the record may exist.
@@ -70,7 +71,7 @@ impl Database {
         let mut row = key.cells();
         row.extend([
             Cell::Number(attachment.charged_bytes()),
-            Cell::Bytes(self.encrypt(place(&[&key.account, &key.attachment]), attachment)?),
+            Cell::Bytes(self.encrypt_attachment(key, attachment)?),
             Cell::Number(attachment.next_version()),
         ]);
         let row = &row;
@@ -79,6 +80,14 @@ impl Database {
                 let owner = attachment.owner.as_bytes();
                 transaction.admit_one(owner, epoch, Access::Write).await?;
                 transaction.lock_quota(key).await?;
+                if attachment.replication.copy_of.is_some()
+                    && !transaction
+                        .rows_by_key(&ATTACHMENT, &[key.cells()])
+                        .await?
+                        .is_empty()
+                {
+                    return Ok((transaction, Ok(())));
+                }
                 let admitted = quota.admit(transaction.usage(key).await?, attachment.size);
                 if admitted.is_ok() {
                     transaction.insert_new(&ATTACHMENT, vec![row.clone()]).await?;

@@ -1,4 +1,4 @@
-//! The queries that find attachments to delete.
+//! The queries that find attachments to delete or to copy.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind};
@@ -9,6 +9,7 @@ use super::{Attachment, COLUMNS, Carrier, FIRST_SETTLED_VERSION, Key};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::{Behind, SlotRange, condition};
 use crate::schema::{ATTACHMENT, MESSAGE};
@@ -20,6 +21,48 @@ const PAGE_ROWS: usize = 100;
 /// Where the next page of a scan begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScanCursor(Key);
+
+impl ScanCursor {
+    /// Returns the position before a slot's records.
+    #[must_use]
+    pub fn before(slot: Slot) -> Self {
+        Self(Key {
+            slot: slot.0.cast_signed(),
+            account: RowKey::default(),
+            attachment: RowKey::default(),
+        })
+    }
+
+    /// Returns the slot in which the next page begins.
+    #[must_use]
+    pub fn slot(&self) -> Slot {
+        Slot(self.0.slot.cast_unsigned())
+    }
+
+    /// Encodes it for another data centre.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        [
+            &self.0.slot.to_be_bytes()[..],
+            &self.0.account,
+            &self.0.attachment,
+        ]
+        .concat()
+    }
+
+    /// Decodes the result of [`Self::encode`]. Returns `None` if it is malformed.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let (slot, keys) = bytes.split_first_chunk()?;
+        let (account, attachment) = keys.split_first_chunk()?;
+        let cursor = Self(Key {
+            slot: i32::from_be_bytes(*slot),
+            account: *account,
+            attachment: attachment.try_into().ok()?,
+        });
+        (cursor.slot().0 < SLOT_COUNT).then_some(cursor)
+    }
+}
 
 /// What became of a submitted message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,13 +85,22 @@ impl Database {
         &self,
         after: Option<ScanCursor>,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
+        self.scan_attachments_until(after, Slot(SLOT_COUNT)).await
+    }
+
+    /// As [`Self::scan_attachments`], for the slots before `until`.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn scan_attachments_until(
+        &self,
+        after: Option<ScanCursor>,
+        until: Slot,
+    ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
         let rows = self
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {
-                    let all = SlotRange {
-                        from: Slot(0),
-                        until: Slot(SLOT_COUNT),
-                    };
+                    let all = SlotRange { from: Slot(0), until };
                     let behind = Behind(after.map(|cursor| cursor.0.cells()));
                     let (condition, values) = condition(self.engine(), &ATTACHMENT, all, &behind);
                     let text = format!(
@@ -102,6 +154,40 @@ impl Database {
         .await
     }
 
+    /// Returns a page of an account's records, and the value of `after` for the next one.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn attachments_of(
+        &self,
+        epoch: Epoch,
+        owner: &AccountId,
+        after: Option<[u8; 16]>,
+    ) -> Result<(Vec<Attachment>, Option<[u8; 16]>), StoreError> {
+        let key = Key {
+            attachment: after.unwrap_or_default(),
+            ..self.attachment_key(owner, MessageKey::default())
+        };
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Read)
+                    .await?;
+                let text = format!(
+                    "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? AND attachment > ? \
+                     ORDER BY attachment LIMIT {PAGE_ROWS}"
+                );
+                let rows = transaction
+                    .rows(summary("SELECT", ATTACHMENT.name), &text, key.values())
+                    .await?;
+                let next = rows.get(PAGE_ROWS - 1).map(|row| read::key(row, 1)).transpose();
+                let next = next.map_err(|error| self.error(error))?;
+                Ok((transaction, (self.readable(&rows), next)))
+            })
+        })
+        .await
+    }
+
     /// Looks up the entry of a message that was submitted with an attachment.
     ///
     /// # Errors
@@ -112,6 +198,19 @@ impl Database {
         conversation: &ConversationId,
         carrier: Carrier,
     ) -> Result<MessageState, StoreError> {
+        Ok(self.find_carrier(epoch, conversation, carrier).await?.0)
+    }
+
+    /// As [`Self::message_state`], with the entry's position. That is 0 if the message is absent.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn find_carrier(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        carrier: Carrier,
+    ) -> Result<(MessageState, Seq), StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
                 transaction
@@ -129,8 +228,9 @@ impl Database {
                         " AND client_key BETWEEN ? AND ?"
                     }
                 };
-                let text =
-                    format!("SELECT kind FROM tim_message WHERE conversation = ? AND message = ?{index}");
+                let text = format!(
+                    "SELECT kind, seq FROM tim_message WHERE conversation = ? AND message = ?{index}"
+                );
                 let rows = transaction
                     .rows(summary("SELECT", MESSAGE.name), &text, values)
                     .await?;
@@ -140,7 +240,9 @@ impl Database {
                     Some(kind) if kind == EntryKind::Tombstone.to_code() => MessageState::Erased,
                     Some(_) => MessageState::Live,
                 };
-                Ok((transaction, state))
+                let seq = rows.first().map_or(Ok(0), |row| read::number(row, 1));
+                let seq = Seq(seq.map_err(|error| self.error(error))?);
+                Ok((transaction, (state, seq)))
             })
         })
         .await
@@ -181,5 +283,21 @@ impl Database {
             self.attachment_of(row).inspect_err(warn).ok()
         };
         rows.iter().filter_map(read).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn cursor_is_decoded_only_from_its_own_encoding(slot in 0..2 * SLOT_COUNT, keys in prop::collection::vec(any::<u8>(), 30..35)) {
+            let bytes = [&slot.to_be_bytes()[..], &keys].concat();
+            let is_valid = slot < SLOT_COUNT && keys.len() == 32;
+            let encoded = ScanCursor::decode(&bytes).map(|cursor| cursor.encode());
+            prop_assert_eq!(encoded, is_valid.then_some(bytes));
+        }
     }
 }

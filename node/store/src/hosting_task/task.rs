@@ -3,9 +3,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::SentMessages;
-use tim_core::id::{ConversationId, Slot};
+use tim_core::id::{ConversationId, Mid, Slot};
 use tim_core::placement;
 use tim_federation::{Address, ClusterId, Conversation, RoomName, Scope};
+
+use crate::attachment::Obstacle;
 
 /// Work for an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +69,36 @@ pub enum Work {
     Erase,
     /// Begins a new key epoch in a conversation that was restored without another host.
     Rekey(Scope),
+    /// Offers the address's attachments to its other host, again and again. Needs `Feature::ReplicatedAttachments`.
+    Files(Box<FilesPass>),
+}
+
+/// The state of the passes over an address's attachments.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FilesPass {
+    /// The host that they are offered to.
+    pub other: ClusterId,
+    /// Whether the passes began after the address's conversations were handed over.
+    pub is_final: bool,
+    /// Where the next page begins. `None` between two passes.
+    pub after: Option<[u8; 16]>,
+    /// The pages of the current pass.
+    pub current: FileTally,
+    /// The last complete pass.
+    pub last: Option<FileTally>,
+    /// The number of passes in a row that found no progress.
+    pub idle_passes: u8,
+}
+
+/// How many of an address's attachments its other host has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileTally {
+    /// The files that it needs.
+    pub files: u32,
+    /// The files that it has.
+    pub copied: u32,
+    /// The first file that cannot be copied, named by its message.
+    pub stalled: Option<(Obstacle, ConversationId, Mid)>,
 }
 
 /// The variants of [`Work`], as stored in the column `kind`.
@@ -88,6 +120,7 @@ pub enum Kind {
     Withdraw = 13,
     Erase = 14,
     Rekey = 15,
+    Files = 16,
 }
 
 /// What decides a task's slot.
@@ -136,6 +169,7 @@ impl Work {
             Self::Withdraw(..) => Kind::Withdraw,
             Self::Erase => Kind::Erase,
             Self::Rekey(_) => Kind::Rekey,
+            Self::Files(_) => Kind::Files,
         }
     }
 

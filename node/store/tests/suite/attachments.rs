@@ -1,8 +1,11 @@
 //! The records of attachments.
 
 use tim_core::conversation::Operation;
-use tim_core::id::{ContentHash, Mid};
-use tim_store::attachment::{Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Usage};
+use tim_core::id::{ContentHash, Mid, Slot};
+use tim_core::placement;
+use tim_store::attachment::{
+    Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication, ScanCursor, Usage,
+};
 use tim_store::{Limits, Removal};
 
 use crate::support::{
@@ -12,6 +15,7 @@ use crate::support::{
 on_every_engine!(
     concurrent_reservations_fill_the_quota_exactly,
     record_changes_by_version_and_follows_its_message,
+    copy_is_reserved_once_and_listed_by_slot_and_owner,
 );
 
 const QUOTA: Quota = Quota {
@@ -31,6 +35,7 @@ fn reservation(pair: &Pair, size: u64) -> Attachment {
         expires_ms: 1,
         state: AttachmentState::Reserved,
         version: 0,
+        replication: Replication::default(),
     }
 }
 
@@ -56,6 +61,41 @@ async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
     let (second, end) = database.scan_attachments(next).await.unwrap();
     assert_eq!((first.len(), second.len(), end), (100, 1, None));
     assert!(!first.contains(&second[0]));
+
+    let decoded = ScanCursor::decode(&next.unwrap().encode());
+    assert_eq!(decoded, next);
+    let (own, next) = database.attachments_of(EPOCH, &pair.one, None).await.unwrap();
+    let rest = database.attachments_of(EPOCH, &pair.one, next).await.unwrap();
+    assert_eq!((own, rest), (first, (second, None)));
+}
+
+async fn copy_is_reserved_once_and_listed_by_slot_and_owner(engine: Engine) {
+    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
+    let (database, mut copy) = (fresh.node().await, reservation(&pair, 600));
+    copy.replication = Replication {
+        copy_of: Some(Carrier {
+            key: next_key(),
+            client_id: Some(1),
+            content: ContentHash::default(),
+        }),
+        is_unverified: true,
+        sha256: None,
+    };
+    let reserve = || database.reserve_attachment(EPOCH, &copy, QUOTA);
+    for outcome in futures::future::join_all([reserve(), reserve(), reserve()]).await {
+        assert_eq!(outcome.unwrap(), Ok(()));
+    }
+    let usage = database.attachment_usage(EPOCH, &pair.one).await.unwrap();
+    assert_eq!((usage.bytes, usage.files, usage.pending), (600, 1, 0));
+
+    let Slot(slot) = placement::slot(pair.one.as_bytes());
+    for (from, until, count) in [(slot, slot + 1, 1), (0, slot, 0), (slot + 1, slot + 2, 0)] {
+        let page = database.scan_attachments_until(Some(ScanCursor::before(Slot(from))), Slot(until));
+        let found: Vec<_> = page.await.unwrap().0.iter().map(|one| one.replication).collect();
+        assert_eq!(found, vec![copy.replication; count]);
+    }
+    let (others, _) = database.attachments_of(EPOCH, &pair.other, None).await.unwrap();
+    assert_eq!(others, []);
 }
 
 async fn record_changes_by_version_and_follows_its_message(engine: Engine) {

@@ -433,7 +433,7 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_data_center_streams_a_file_from_its_origin() {
+async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
         sites.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
@@ -457,13 +457,17 @@ async fn another_data_center_streams_a_file_from_its_origin() {
     bob.notice(5).await;
 
     let content = content(1_200_000);
-    let mid = share(&mut alice, east, &bob_id, &content).await;
+    let upload = reserve(&mut alice, &bob_id, content.len()).await;
+    assert_eq!(put(east, &upload.path, &content).await, 201);
+    // West cannot complete its copy while a directory has the file's name.
+    std::fs::create_dir_all(sites[WEST].attachment_file(&upload.id)).unwrap();
+    let message = carrying(TimMessage::direct(bob_id.as_str(), operation::NORMAL), &upload.id);
+    let mid = send(&mut alice, &message).await.mid.unwrap();
     assert_eq!(bob.message().await.mid, Some(mid));
     let path = download_path(&mut bob, with_peer(op::DOWNLOAD, &alice_id), mid).await;
     assert!(get(west, &path).await == (200, content.clone()));
     let tail = http::exchange(west, "GET", &path, &[("Range", "bytes=-600001")]).await;
     assert!(tail.unwrap().body == content[599_999..]);
-    assert!(sites[WEST].attachment_files().is_empty());
     let copied = copy(&mut bob, (&alice_id, mid), &bob_id).await.unwrap();
     let (_, copy_path) = keep(&mut bob, &bob_id, &copied.id).await;
 
@@ -479,7 +483,7 @@ async fn another_data_center_streams_a_file_from_its_origin() {
     sites.heal(EAST, WEST);
     revoke(&mut sites[WEST].login(0, "alice").await, &bob_id, mid).await;
     eventually("the origin deletes the file", async || {
-        sites[EAST].attachment_files().is_empty()
+        !sites[EAST].attachment_file(&upload.id).exists()
     })
     .await;
 }

@@ -23,6 +23,9 @@ pub struct DataCenterRow {
     pub owed: u64,
     /// Age of the oldest such change; null if nothing is owed.
     pub oldest_owed_seconds: Option<u64>,
+    /// Its attachments that this data centre lacks; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files_missing: Option<u64>,
     /// Error code for `tim explain`, if any.
     pub code: Option<String>,
     /// Human-readable description of the error, if any.
@@ -51,6 +54,11 @@ pub(super) fn rows(observation: &Observation) -> Vec<DataCenterRow> {
             state: data_center_state(worst)?,
             owed,
             oldest_owed_seconds: oldest.filter(|_| owed > 0),
+            files_missing: reports
+                .iter()
+                .map(|peer| peer.files_missing)
+                .max()
+                .filter(|files| *files > 0),
             code: worst.cause.as_ref().map(|cause| cause.code.clone()),
             reason: worst.cause.as_ref().map(|cause| cause.detail.clone()),
         })
@@ -69,7 +77,10 @@ pub(super) fn lines(rows: &[DataCenterRow]) -> Vec<String> {
         ("OWED", Align::Left),
         ("OLDEST", Align::Left),
     ];
-    if rows.iter().any(|row| row.code.is_some()) {
+    if rows
+        .iter()
+        .any(|row| row.code.is_some() || row.files_missing.is_some())
+    {
         headings.push(("NOTE", Align::Left));
     }
     let mut table = Table::new(&headings);
@@ -81,13 +92,17 @@ pub(super) fn lines(rows: &[DataCenterRow]) -> Vec<String> {
             DataCenterState::Retired => Colour::Quiet,
         };
         let note: Vec<&str> = row.code.iter().chain(&row.reason).map(String::as_str).collect();
+        let note = match row.files_missing {
+            Some(files) if note.is_empty() => format!("{} attachments to copy", count(files)),
+            _ => note.join(" "),
+        };
         table.row([
             row.name.clone(),
             Painted::new(row.state.as_str(), colour).to_string(),
             count(row.owed),
             row.oldest_owed_seconds
                 .map_or_else(|| "-".to_owned(), long_duration),
-            note.join(" "),
+            note,
         ]);
     }
     table.lines().into_iter().chain([String::new()]).collect()

@@ -56,6 +56,7 @@ struct Peer {
     state: String,
     owed: u64,
     oldest_owed_seconds: u64,
+    files_missing: u64,
     cause: Option<Cause>,
 }
 
@@ -261,6 +262,7 @@ impl Peer {
             state: state.into(),
             owed: self.owed,
             oldest_owed_seconds: self.oldest_owed_seconds,
+            files_missing: self.files_missing,
             cause: self.cause.map(Cause::told),
             ..control::DataCenterPeer::default()
         }

@@ -23,6 +23,8 @@ pub(super) fn register(data_centers: &Arc<DataCenters>) {
         PeerState::InSync | PeerState::Behind | PeerState::Joining => Some(1.0),
     };
     observe_f64(&names::BORDER_PEER_UP, per_peer(up));
+    let missing = |peer: &PeerStatus| (peer.state != PeerState::Retired).then_some(peer.files_missing as f64);
+    observe_f64(&names::ATTACHMENT_COPY_MISSING, per_peer(missing));
     let offset = |peer: &PeerStatus| Some(peer.clock_offset_ms? as f64 / 1_000.0);
     observe_f64(&names::BORDER_CLOCK_OFFSET, per_peer(offset));
 }

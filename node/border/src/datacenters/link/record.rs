@@ -33,6 +33,9 @@ pub(super) struct Recorded {
     pub(super) retired: bool,
     /// Whether every node marks changes as owed to it.
     pub(super) joinable: bool,
+    /// Its last configured address, after a revision number. The configuration may omit it once the member is marked as retired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<(u64, String)>,
 }
 
 impl Record {
@@ -73,6 +76,7 @@ impl Record {
             let member = self.members.entry(number).or_insert_with(|| theirs.clone());
             member.retired |= theirs.retired;
             member.joinable |= theirs.joinable;
+            member.address = theirs.address.max(member.address.take());
             member.name = theirs.name.min(member.name.clone());
         }
         self
@@ -123,6 +127,7 @@ impl Record {
                             name,
                             retired,
                             joinable: false,
+                            address: None,
                         },
                     );
                 }
@@ -131,6 +136,19 @@ impl Record {
         conflicts
             .first()
             .map(|conflict| mismatch(format!("data_center.members: {conflict}")))
+    }
+
+    /// Records the addresses of the other members that are not retired.
+    pub(super) fn adopt_addresses(&mut self, config: &DataCenter) {
+        for member in &config.members {
+            if let Some(known) = self.members.get_mut(&member.number)
+                && !(member.retired || known.retired || member.number == self.number)
+                && known.address.as_ref().map(|(_, address)| address) != Some(&member.address)
+            {
+                let revision = known.address.as_ref().map_or(0, |(revision, _)| revision + 1);
+                known.address = Some((revision, member.address.clone()));
+            }
+        }
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -154,11 +172,18 @@ impl Record {
         let members = current.map(|(number, member)| {
             let mut listed = config.members.iter();
             let listed = listed.find(|listed| listed.number == *number && listed.name == member.name);
+            let mut listed = listed.cloned().unwrap_or_default();
+            if let Some((_, address)) = &member.address
+                && listed.retired
+                && listed.address.is_empty()
+            {
+                listed.address.clone_from(address);
+            }
             Member {
                 name: member.name.clone(),
                 number: DataCenterNumber(*number),
                 retired: member.retired,
-                ..Member::from(&listed.cloned().unwrap_or_default())
+                ..Member::from(&listed)
             }
         });
         let joinable = self.members.iter().filter(|(_, member)| member.joinable);
@@ -274,6 +299,21 @@ pub(super) mod tests {
         assert_eq!(peers(&record, &config), [(3, "east:5084".to_owned())]);
         let topology = record.topology(&config).unwrap();
         assert_eq!((topology.registrar().0, topology.retired.len()), (2, 0));
+    }
+
+    #[test]
+    fn retiring_member_keeps_its_last_address() {
+        let mut config = config(&[("east", 1, false), ("west", 2, false)]);
+        let mut stale = record(&config);
+        stale.adopt_addresses(&config);
+        let mut moved = stale.clone();
+        config.members[1].address = "elsewhere:5084".to_owned();
+        moved.adopt_addresses(&config);
+        (config.members[1].retired, config.members[1].address) = (true, String::new());
+        for mut merged in [stale.clone().merge(moved.clone()), moved.merge(stale)] {
+            merged.adopt_addresses(&config);
+            assert_eq!(peers(&merged, &config), [(2, "elsewhere:5084".to_owned())]);
+        }
     }
 
     #[test]

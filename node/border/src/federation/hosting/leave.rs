@@ -20,12 +20,15 @@ use tim_store::hosting_task::{Kind, Work};
 const SETTLE_MS: i64 = 2_000;
 /// How long a move waits for the other host to finish copying, in milliseconds. That host may be waiting for a third cluster.
 const COPYING_WAIT_MS: i64 = 60_000;
+/// How long the deletion of an owner waits for the other host to copy its attachments, in milliseconds: a day.
+const DELETION_WAIT_MS: i64 = 24 * 3_600_000;
 /// One attempt asks the other host for the events this often, and this many times.
 const ARRIVAL_POLL: Duration = Duration::from_millis(200);
 const ARRIVAL_POLLS: u32 = 10;
 
 impl Attempt<'_> {
-    /// Plans the handover of each conversation. Once all are done, gives `record` to the other host and then stores it here.
+    /// Plans the handover of each conversation. Once all are done and the other host has the address's files, gives `record` to
+    /// that host and then stores it here.
     pub(super) async fn leave(self, record: &Bytes, is_planned: bool) -> Followers {
         let (service, network) = (&self.federation.service, &self.federation.network);
         let Some(host) = self.host_in(&[Leaving]).await? else {
@@ -46,6 +49,7 @@ impl Attempt<'_> {
             state => return Err(format!("the other host's state is {state:?}").into()),
         }
         if !is_planned {
+            self.restart_offers(other, false).await?;
             let (record, is_planned) = (record.clone(), true);
             let handovers = service
                 .scopes_of(&self.address)
@@ -53,6 +57,13 @@ impl Attempt<'_> {
                 .into_iter()
                 .map(Work::Handover);
             return Ok(handovers.chain([Work::Leave { record, is_planned }]).collect());
+        }
+        if self
+            .final_tally(other)
+            .await?
+            .is_none_or(|tally| tally.copied < tally.files)
+        {
+            return Err("the other host lacks attachments".into());
         }
         network.announce(other, std::slice::from_ref(&signed)).await?;
         network.learn(&signed).await?;
@@ -178,7 +189,17 @@ impl Attempt<'_> {
         }
         let service = &self.federation.service;
         // While this cluster accepts events for the address, a contact's host refills each conversation that is erased.
-        if self.host_in(&[Leaving]).await?.is_some() {
+        if let Some(host) = self.host_in(&[Leaving]).await? {
+            // The deletion of an account waits for its files only while they can be copied.
+            if let Some(other) = service
+                .other_host(&host)
+                .filter(|_| self.age_ms <= DELETION_WAIT_MS)
+            {
+                let tally = self.final_tally(other).await?;
+                if tally.is_none_or(|tally| tally.copied < tally.files && tally.stalled.is_none()) {
+                    return Err("the other host is copying attachments".into());
+                }
+            }
             service
                 .change_hosting_state(&self.address, Leaving, Erasing)
                 .await?;
@@ -187,6 +208,7 @@ impl Attempt<'_> {
         if !service.erase_address(self.address).await? {
             return Err("a repartition is copying a slot range".into());
         }
+        service.attachments.sweep_departed(self.address).await;
         self.federation.network.unpublish(&self.address);
         tracing::info!("this cluster no longer hosts an address");
         Ok(Vec::new())

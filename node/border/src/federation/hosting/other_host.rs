@@ -32,6 +32,7 @@ impl Attempt<'_> {
             return Ok(Vec::new());
         };
         self.sync_with(&host, other, false).await?;
+        self.ensure_offers(other).await?;
         Ok(vec![Work::Sync])
     }
 

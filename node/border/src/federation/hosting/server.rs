@@ -1,5 +1,6 @@
 //! Serves an address's other host.
 
+use super::files;
 use crate::federation::{Federation, caller, states};
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
@@ -11,7 +12,8 @@ use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{
-    ConversationName, RequestStatesRequest, RequestStatesResponse, SyncAccountRequest, SyncAccountResponse,
+    ConversationName, OfferFilesRequest, OfferFilesResponse, RequestStatesRequest, RequestStatesResponse,
+    SyncAccountRequest, SyncAccountResponse,
 };
 use tim_store::hosting_task::{Kind, Task};
 use tim_store::{Host, HostingState};
@@ -55,6 +57,16 @@ impl Hosting for Handler {
             network.charge(peer, 0, bytes).await;
         }
         Ok(Response::new(response))
+    }
+
+    async fn offer_files(
+        &self,
+        request: Request<OfferFilesRequest>,
+    ) -> Result<Response<OfferFilesResponse>, Status> {
+        let (peer, request) = (caller(&request)?, request.into_inner());
+        Box::pin(files::answer(&self.0, peer, request))
+            .await
+            .map(Response::new)
     }
 
     async fn request_states(

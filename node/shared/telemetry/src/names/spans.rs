@@ -217,6 +217,15 @@ pub static ATTACHMENT_DOWNLOAD: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.attachment copy`
+pub static ATTACHMENT_COPY: SpanName = SpanName {
+    name: "tim.attachment copy",
+    kind: "INTERNAL",
+    description: "copying or verifying a part of an attachment from another data centre or host; root span",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// `tim.push send`
 pub static PUSH_SEND: SpanName = SpanName {
     name: "tim.push send",
@@ -259,6 +268,7 @@ pub static SPANS: &[&SpanName] = &[
     &FEDERATION_RECEIVE,
     &ATTACHMENT_UPLOAD,
     &ATTACHMENT_DOWNLOAD,
+    &ATTACHMENT_COPY,
     &PUSH_SEND,
     &SEND_HOOK_CALL,
 ];

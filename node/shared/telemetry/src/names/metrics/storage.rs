@@ -28,7 +28,7 @@ pub static ATTACHMENT_IO: Metric = Metric {
     name: "tim.attachment.io",
     unit: "By",
     kind: MetricKind::Counter,
-    description: "attachment content received from and sent to clients",
+    description: "attachment content sent to clients, and received from clients or as a copy",
     attributes: &[&IO_DIRECTION],
     stability: Stability::Development,
 };
@@ -40,6 +40,36 @@ pub static ATTACHMENT_DELETED: Metric = Metric {
     kind: MetricKind::Counter,
     description: "attachments deleted with their message, and uploads that failed, expired or were cancelled",
     attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.copy.queued`
+pub static ATTACHMENT_COPY_QUEUED: Metric = Metric {
+    name: "tim.attachment.copy.queued",
+    unit: "{attachment}",
+    kind: MetricKind::Gauge,
+    description: "attachments that this node is copying or waiting to copy from another data centre or host",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.copy.attempts`
+pub static ATTACHMENT_COPY_ATTEMPTS: Metric = Metric {
+    name: "tim.attachment.copy.attempts",
+    unit: "{attempt}",
+    kind: MetricKind::Counter,
+    description: "attempts to copy an attachment that have ended; `error.type` is set for failed ones",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.copy.missing`
+pub static ATTACHMENT_COPY_MISSING: Metric = Metric {
+    name: "tim.attachment.copy.missing",
+    unit: "{attachment}",
+    kind: MetricKind::Gauge,
+    description: "attachments of another data centre that this one lacked at the last comparison; only one node counts them",
+    attributes: &[&BORDER_PEER],
     stability: Stability::Development,
 };
 

@@ -1,0 +1,192 @@
+//! Attachments follow their sender to a standby and a new host.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::administered::make_token;
+use crate::support::federation::users::{Master, Owner, User, befriend, eventually, in_chat, join};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::messenger::request;
+use crate::support::{TestCluster, http};
+use serde_json::Value;
+use std::time::Duration;
+use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimRequest, hosting, op};
+use tim_wire::structs::operation::REVOKE;
+use tim_wire::{Command, TimMessage};
+
+const ALICE: Master = Master(1);
+/// A copy of it takes three steps.
+const LARGE: usize = 4_500_000;
+
+struct Sent {
+    id: String,
+    mid: Option<i64>,
+    content: Vec<u8>,
+}
+
+async fn send(cluster: &TestCluster, sender: &mut User, chat: &str, content: Vec<u8>) -> Sent {
+    let reservation = TimRequest {
+        name: Some("file".to_owned()),
+        size: Some(content.len() as i64),
+        ..in_chat(op::UPLOAD, chat)
+    };
+    let upload = sender.client.call(reservation).await.attachment.unwrap();
+    let put = http::request(cluster.nodes[0].client_port, "PUT", &upload.path, &content).await;
+    assert_eq!(put.unwrap().0, 201);
+    let mut message = sender.encrypt(chat, "file key").await;
+    let extend = message.extend.get_or_insert_default();
+    extend.insert(ATTACHMENT.to_owned(), upload.id.clone());
+    let (id, mid) = (upload.id, Some(sender.submit(&message).await.unwrap()));
+    Sent { id, mid, content }
+}
+
+async fn revoke(sender: &mut User, chat: &str, file: &Sent) {
+    let mut message = TimMessage::direct(chat, REVOKE);
+    message.mid = file.mid;
+    sender.client.send_struct(Command::Message, &message).await;
+}
+
+async fn assert_downloads(cluster: &TestCluster, user: &mut User, chat: &str, file: &Sent) {
+    let mut download = in_chat(op::DOWNLOAD, chat);
+    download.mid = file.mid;
+    let found = user.client.call(download).await.attachment.unwrap();
+    assert_eq!(found.id, file.id);
+    let response = http::request(cluster.nodes[0].client_port, "GET", &found.path, &[]).await;
+    let (status, content) = response.unwrap();
+    assert!(status == 200 && content == file.content, "status {status}");
+}
+
+async fn until_files(cluster: &TestCluster, count: usize) {
+    let what = format!("{count} complete files and no parts");
+    eventually(&what, async || cluster.attachment_counts() == (count, 0)).await;
+}
+
+async fn until_copying(cluster: &TestCluster) {
+    eventually("a copy is under way", async || cluster.attachment_counts().1 >= 2).await;
+}
+
+/// Alice on alpha and Bob on beta are friends. Returns alpha's admin token too.
+async fn prepare(gamma: TestCluster) -> (Federation, Owner, [User; 2], String) {
+    let (mut net, (token, lines)) = (Federation::default(), make_token("read", "read"));
+    let mut alpha = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
+    let file = alpha.directory.path().join("administrators.toml");
+    std::fs::write(&file, lines).unwrap();
+    alpha.extra = format!("[admin]\ntokens_file = {file:?}\n");
+    net.adopt(alpha);
+    net.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
+    net.adopt(gamma);
+    net.run_all().await;
+    let (owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+    (net, owner, [alice, bob], token)
+}
+
+async fn add_standby(net: &Federation) -> Owner {
+    let mut standby = Owner::register(net, GAMMA, "alice").await;
+    let join = standby.join_request(ALICE, 2, &[net.id(ALPHA), net.id(GAMMA)]);
+    standby.client.call(join).await;
+    standby.until_state(Some(hosting::ACTIVE)).await;
+    standby
+}
+
+async fn leave(net: &Federation, owner: &mut Owner) {
+    let mut leave = request(op::LEAVE_NETWORK);
+    leave.record = Some(ALICE.record(3, &[net.id(GAMMA)]));
+    owner.client.call(leave).await;
+}
+
+/// Waits for an obstacle, and checks that the move is still waiting later. Returns the copied and the total files.
+async fn until_stalled(owner: &mut Owner, text: &str) -> (Option<i32>, Option<i32>) {
+    eventually(text, async || {
+        let obstacle = owner.network().await.files_obstacle.unwrap_or_default();
+        obstacle.starts_with("TIM-P142") && obstacle.contains(text)
+    })
+    .await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let network = owner.network().await;
+    assert_eq!(network.state.as_deref(), Some(hosting::LEAVING));
+    (network.files_copied, network.files)
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
+    let quota = format!("quota_bytes = {}", 2 * LARGE + 1_000);
+    let gamma = TestCluster::prepare(1, &["d0"]).steady().with_attachments(&quota);
+    let (mut net, mut old, [mut alice, mut bob], token) = Box::pin(prepare(gamma)).await;
+    let early = send(
+        &net[ALPHA],
+        &mut alice,
+        &bob.id,
+        b"sent before the standby".to_vec(),
+    )
+    .await;
+    net.damage(GAMMA, ALPHA, &early.content);
+    let mut new = add_standby(&net).await;
+
+    net.delay(ALPHA, GAMMA, Duration::from_millis(50));
+    let large = send(&net[ALPHA], &mut alice, &bob.id, vec![7; LARGE]).await;
+    until_copying(&net[GAMMA]).await;
+    net.cut(ALPHA, GAMMA);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_ne!(net[GAMMA].attachment_counts().1, 0);
+    net.delay(ALPHA, GAMMA, Duration::from_millis(50));
+    until_files(&net[GAMMA], 2).await;
+    let transferred = net.traffic(GAMMA, ALPHA).len();
+    assert!((LARGE..LARGE + (1 << 20)).contains(&transferred), "{transferred}");
+
+    let revoked = send(&net[ALPHA], &mut alice, &bob.id, vec![8; LARGE]).await;
+    until_copying(&net[GAMMA]).await;
+    revoke(&mut alice, &bob.id, &revoked).await;
+    for site in [ALPHA, GAMMA] {
+        until_files(&net[site], 2).await;
+    }
+
+    net.heal(ALPHA, GAMMA);
+    let excess = send(&net[ALPHA], &mut alice, &bob.id, vec![9; LARGE + 1_000]).await;
+    leave(&net, &mut old).await;
+    let advice = format!("message {} to {} exceeds", excess.mid.unwrap(), bob.id);
+    assert_eq!(until_stalled(&mut old, &advice).await, (Some(2), Some(3)));
+    let (path, bearer) = (
+        format!("/api/v1/accounts/{}/attachments", old.id),
+        format!("Bearer {token}"),
+    );
+    let (port, headers) = (
+        net[ALPHA].nodes[0].admin_port,
+        [("Authorization", bearer.as_str())],
+    );
+    let (_, body) = http::request_with(port, ("GET", &path), &headers, b"")
+        .await
+        .unwrap();
+    let shown = serde_json::from_slice::<Value>(&body).unwrap()["otherHost"].take();
+    assert!(shown["copied"] == 2 && shown["obstacle"].is_string(), "{shown}");
+
+    let mut moved = new.open("phone").await;
+    revoke(&mut moved, &bob.id, &excess).await;
+    old.until_state(None).await;
+    until_files(&net[ALPHA], 0).await;
+    net.kill(ALPHA);
+    assert_downloads(&net[GAMMA], &mut moved, &bob.id, &large).await;
+    assert_downloads(&net[BETA], &mut bob, &alice.id, &early).await;
+    assert!(net[BETA].attachment_files().is_empty());
+    revoke(&mut moved, &bob.id, &large).await;
+    until_files(&net[GAMMA], 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn move_to_a_host_without_a_store_says_so_and_can_be_forced() {
+    let gamma = TestCluster::prepare(1, &["d0"]).steady();
+    let (net, mut old, [mut alice, bob], _) = Box::pin(prepare(gamma)).await;
+    send(&net[ALPHA], &mut alice, &bob.id, vec![1; 10]).await;
+    let mut new = add_standby(&net).await;
+    leave(&net, &mut old).await;
+    assert_eq!(
+        until_stalled(&mut old, "no attachment store").await,
+        (Some(0), Some(1))
+    );
+
+    let forced = new.join_request(ALICE, 4, &[net.id(GAMMA)]);
+    new.client.call(forced).await;
+    old.until_state(None).await;
+    until_files(&net[ALPHA], 0).await;
+}
