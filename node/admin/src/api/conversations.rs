@@ -266,7 +266,7 @@ pub(super) async fn list(
     let work = async move {
         service.require_messenger()?;
         Ok(service
-            .conversations(&actor, query.token.as_deref(), limit, usize::MAX)
+            .conversations(&actor, query.token.as_deref(), limit, usize::MAX, false)
             .await?)
     };
     // Previews are message content, so the audit log records the read.

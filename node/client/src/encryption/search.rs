@@ -29,7 +29,7 @@ impl Encryption {
             let is_encrypted = self.is_encrypted(chat).await?;
             return Ok(Vec::from_iter(is_encrypted.then(|| (chat.clone(), i64::MAX))));
         }
-        let mut list = ConversationList::default();
+        let mut list = ConversationList::including_hidden();
         self.client().sync_conversations(&mut list).await?;
         let items = list.items().iter();
         let readable = items.filter(|item| item.encrypted == Some(true) && item.invited != Some(true));

@@ -11,13 +11,27 @@ use tim_wire::extension::{TimConversation, TimResponse};
 pub struct ConversationList {
     token: Option<String>,
     items: Vec<TimConversation>,
+    pub(super) includes_hidden: bool,
 }
 
 impl ConversationList {
     /// Restores a list from its [`Self::token`] and [`Self::items`], which must have been saved together.
     #[must_use]
     pub const fn restore(token: Option<String>, items: Vec<TimConversation>) -> Self {
-        Self { token, items }
+        Self {
+            token,
+            items,
+            includes_hidden: false,
+        }
+    }
+
+    /// Returns an empty list that also takes [hidden](crate::Client::hide) conversations. Use it to look up relationships.
+    #[must_use]
+    pub fn including_hidden() -> Self {
+        Self {
+            includes_hidden: true,
+            ..Self::default()
+        }
     }
 
     /// The token of the latest page.

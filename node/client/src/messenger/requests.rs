@@ -53,6 +53,7 @@ impl Client {
             let request = TimRequest {
                 token: list.token().map(str::to_owned),
                 limit: Some(PAGE_SIZE),
+                include_hidden: list.includes_hidden.then_some(true),
                 ..request(op::CONVERSATIONS)
             };
             let page = self.call(request).await?;

@@ -62,6 +62,7 @@ impl Service {
         token: Option<&str>,
         limit: u32,
         bytes_max: usize,
+        with_hidden: bool,
     ) -> Result<TimResponse, Error> {
         let account = &principal.account;
         let mut page = Page::new(account, token, bytes_max)?;
@@ -83,7 +84,8 @@ impl Service {
             let details = Box::pin(self.inbox_details(account, &queries)).await?;
             let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
             pending = &pending[details.len()..];
-            for (index, details) in wanted.iter().zip(details) {
+            for (index, mut details) in wanted.iter().zip(details) {
+                details.is_hidden &= !with_hidden;
                 let (mut item, conversation) =
                     (items[*index], view::conversation(&candidates[*index], details));
                 item.timestamp_ns = conversation

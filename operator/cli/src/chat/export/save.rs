@@ -137,7 +137,7 @@ async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room
         BTreeMap::<String, Contact>::new(),
         BTreeMap::<String, Room>::new(),
     );
-    let mut list = ConversationList::default();
+    let mut list = ConversationList::including_hidden();
     queries
         .client
         .sync_conversations(&mut list)

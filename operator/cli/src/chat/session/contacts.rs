@@ -6,7 +6,7 @@ use crate::chat::command::ContactLine;
 use crate::chat::network;
 use tim_client::encryption::Error;
 use tim_client::messenger::ConversationList;
-use tim_client::network::parse_address;
+use tim_client::network::read_address;
 use tim_client::wire::extension::contact;
 
 pub(super) const NO_PEER: &str = "no conversation is selected; use /chat ACCOUNT, /room join ID or /requests";
@@ -37,7 +37,7 @@ impl Session<'_> {
 
     /// Returns each listed account with its relationship. The list reflects the changes that were sent before.
     async fn contacts(&self) -> Result<Vec<(String, String)>, Error> {
-        let mut list = ConversationList::default();
+        let mut list = ConversationList::including_hidden();
         Box::pin(self.client.sync_conversations(&mut list)).await?;
         let items = list.items().iter();
         Ok(items
@@ -113,9 +113,9 @@ impl Session<'_> {
                 return;
             };
             own.peer_hosts = found.hosts.len();
-            let address = parse_address(&target).unwrap_or_default().to_owned();
+            let address = read_address(&target).unwrap_or_default();
             self.accounts.learn(&address, &abbreviate(&address));
-            self.accounts.of(&address).clone_into(&mut shown);
+            shown = self.accounts.of(&address);
             address
         } else {
             self.resolve(name)

@@ -84,6 +84,7 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
     assert_eq!(again.finish().code(), Some(0));
     replies_edits_and_reactions_are_shown_and_read(&url, &alice);
     the_password_is_asked_for_and_not_shown(&place);
+    block_of_a_hidden_chat_is_removed(&place, &url);
     assert_eq!(alice.finish().code(), Some(0));
     assert_eq!(place.exit_code(&["down"]), 0);
 }
@@ -119,6 +120,33 @@ fn replies_edits_and_reactions_are_shown_and_read(url: &str, alice: &Running) {
             .errors()
             .contains(&format!("carol reacted to #{reply} with +1"))
     });
+}
+
+fn block_of_a_hidden_chat_is_removed(place: &Place, url: &str) {
+    let credentials = Credentials::password("carol", CAROLS_PASSWORD, "");
+    let block_and_hide = async {
+        let options = Options::new(url.parse().unwrap(), credentials);
+        let connecting = Client::connect_messenger(options, MessengerOptions::default().device("page"));
+        let (carol, _events) = connecting.await.unwrap();
+        let mut list = ConversationList::default();
+        carol.sync_conversations(&mut list).await.unwrap();
+        let alice = list.items()[0].peer.clone().unwrap();
+        carol.block(&alice).await.unwrap();
+        carol.hide(&Chat::Peer(alice), None).await.unwrap();
+        carol.sync_conversations(&mut list).await.unwrap();
+        assert_eq!(list.items(), []);
+        carol.close().await;
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(block_and_hide);
+    let mut carol = place.start(&["chat", "--as", "carol", "--password-file", "-"]);
+    carol.type_line(CAROLS_PASSWORD);
+    carol.type_line("/unblock alice");
+    assert_eq!(carol.finish().code(), Some(0));
+    assert!(
+        carol.errors().contains("removed the block with alice"),
+        "{}",
+        carol.errors()
+    );
 }
 
 fn the_password_is_asked_for_and_not_shown(place: &Place) {
