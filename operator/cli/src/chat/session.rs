@@ -39,6 +39,7 @@ use std::time::{Duration, Instant};
 use tim_catalogue::{command_line, protocol};
 use tim_client::encryption::{self, Member};
 use tim_client::messenger::Chat;
+use tim_client::network::display_address;
 use tim_client::wire::structs::operation;
 use tim_client::wire::{ErrorCode, TimMessage};
 use tim_client::{Client, Event, Events, SendError, Sent};
@@ -119,10 +120,10 @@ impl Names {
         }
     }
 
-    fn of<'a>(&'a self, node: &'a str) -> &'a str {
+    fn of(&self, node: &str) -> String {
         (self.private.iter().chain(&self.known))
             .find(|(known, _)| known == node)
-            .map_or(node, |(_, name)| name)
+            .map_or_else(|| display_address(node), |(_, name)| name.clone())
     }
 
     /// The id of a name that is known; anything else is an id.
@@ -433,7 +434,7 @@ impl Session<'_> {
                 let to = line
                     .recipient
                     .as_deref()
-                    .map(|account| format!(" (to {})", of_others(self.accounts.of(account))));
+                    .map(|account| format!(" (to {})", of_others(&self.accounts.of(account))));
                 let number = stored.mid.map_or_else(String::new, |mid| format!(" #{mid}"));
                 let state = format!("sent → stored{number} ({} ms)", sent.elapsed().as_millis());
                 self.terminal.result(format!(

@@ -10,7 +10,7 @@ use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
 use tim_client::Confirm;
 use tim_client::encryption::{DeviceStore, Encryption, e2ee};
-use tim_client::network::{is_address, parse_address};
+use tim_client::network::{display_address, is_address, is_meant_as_address, read_address};
 
 /// What a session knows if it is an address's.
 pub(super) struct AddressChat {
@@ -24,8 +24,8 @@ pub(super) struct AddressChat {
 
 pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
     let (login, text) = (&arguments.login, arguments.peer.as_deref());
-    if text.is_some_and(|text| network::is_meant_as_address(text) && parse_address(text).is_none()) {
-        return Err(network::failure(e2ee::Error::MalformedAddress));
+    if let Some(address) = text.filter(|text| is_meant_as_address(text)) {
+        read_address(address).map_err(network::failure)?;
     }
     if arguments.reset_identity {
         return Err(
@@ -54,9 +54,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
     let (mut peer_node, mut peer_hosts) = (String::new(), 0);
     if let Some(text) = text {
         let target = target(&encryption, text).await?;
-        parse_address(&target)
-            .unwrap_or_default()
-            .clone_into(&mut peer_node);
+        peer_node = read_address(&target).map_err(network::failure)?;
         if peer_node == session.client.node() {
             return Err(network::failed("PEER is your own address").remedy("give a contact's address"));
         }
@@ -85,7 +83,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
 
 /// Returns the address or invitation that `text` is, or is the private name of.
 async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
-    if parse_address(text).is_some() {
+    if read_address(text).is_ok() {
         return Ok(text.to_owned());
     }
     let device = encryption.device().await;
@@ -100,9 +98,10 @@ async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
     }
 }
 
-/// Keeps 60 bits of an address.
+/// Keeps 60 bits of an address's checksummed form.
 pub(super) fn abbreviate(address: &str) -> String {
-    let (start, end) = (address.get(..12), address.get(52..));
+    let shown = display_address(address);
+    let (start, end) = (shown.get(..13), shown.get(59..));
     start
         .zip(end)
         .map_or_else(|| address.to_owned(), |(start, end)| format!("{start}…{end}"))
@@ -118,7 +117,7 @@ impl Session<'_> {
         let names = device.names().into_iter();
         self.accounts.private = names.map(|(id, name)| (id.to_owned(), name.to_owned())).collect();
         if self.address.is_some() {
-            self.peer = self.accounts.of(&self.peer_node).to_owned();
+            self.peer = self.accounts.of(&self.peer_node);
         }
     }
 
@@ -131,7 +130,7 @@ impl Session<'_> {
                 self.note("no names yet; /name NAME names the contact that you chat with");
             }
             let names = self.accounts.private.iter();
-            return names.for_each(|(id, name)| self.note(&format!("{name}: {id}")));
+            return names.for_each(|(id, name)| self.note(&format!("{name}: {}", display_address(id))));
         };
         let id = match account {
             Some(account) => self.resolve(&account),
@@ -145,6 +144,7 @@ impl Session<'_> {
         }
         let result = Box::pin(encryption.device().await.set_name(&id, &name)).await;
         self.load_names().await;
+        let id = display_address(&id);
         self.note(&match result {
             Ok(()) if name.is_empty() => format!("removed the name of {id}"),
             Ok(()) => format!("{id} is now shown as {name}, on your devices only"),

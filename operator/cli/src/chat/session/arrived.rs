@@ -113,7 +113,7 @@ impl Session<'_> {
             return self.note(&format!("{name} {erased}"));
         }
         if let Some(update) = Update::of_message(message, self.client.node()) {
-            return self.update(self.accounts.of(&from), update).await;
+            return self.update(&self.accounts.of(&from), update).await;
         }
         self.show(message, if waited { "   (offline message)" } else { "" });
         if let (Some(chat), Some(mid)) = (Chat::of_message(message, self.client.node()), message.mid) {
@@ -175,7 +175,7 @@ impl Session<'_> {
 
     fn friends(&self, nodes: &TimNodes) {
         let friends = nodes.nodelist.iter().flatten();
-        let names: Vec<&str> = friends.map(|node| self.accounts.of(node)).collect();
+        let names: Vec<String> = friends.map(|node| self.accounts.of(node)).collect();
         if nodes.ntype == node_kind::ROSTER {
             self.note(&format!("friends: {}", names.join(", ")));
         } else if nodes.ntype == node_kind::USER_ROOMS {
@@ -184,7 +184,7 @@ impl Session<'_> {
     }
 
     async fn notice(&mut self, kind: i32, from: &str) {
-        let name = self.accounts.of(from).to_owned();
+        let name = self.accounts.of(from);
         match kind {
             business::ADD_ROSTER if from == self.peer_node => {
                 self.befriend().await;
@@ -205,7 +205,7 @@ impl Session<'_> {
     }
 
     fn room_notice(&mut self, kind: i32, room: &str, from: &str) {
-        let name = self.accounts.of(from).to_owned();
+        let name = self.accounts.of(from);
         match kind {
             business::ADD_ROOM => self.note(&format!("{name} wants to join room {room}")),
             business::PASS_ROOM if self.joining.as_deref() == Some(room) => {
