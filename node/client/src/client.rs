@@ -125,6 +125,12 @@ impl Client {
         Some((self.login.server(index).unwrap_or(&self.server), address))
     }
 
+    /// The server of each host.
+    pub(crate) fn servers(&self) -> Vec<Server> {
+        let server = |host| self.login.server(host).unwrap_or(&self.server).clone();
+        (0..self.login.host_count()).map(server).collect()
+    }
+
     /// The number of the host of the current connection. Only an address has more than one.
     pub(crate) fn host(&self) -> Option<usize> {
         let index = self.connected.load(Ordering::Relaxed);

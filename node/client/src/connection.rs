@@ -18,7 +18,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use crate::transport::Transport;
 use crate::{Address, ConnectError, Options, Rejection};
 
-/// A logged-in socket.
+/// An open WebSocket.
 pub(crate) type Socket = WebSocketStream<Transport>;
 
 /// The `extend` field of every login.
@@ -54,7 +54,7 @@ pub(crate) async fn open(
     Ok((socket, ack.n.unwrap_or_default()))
 }
 
-async fn upgrade(options: &Options, address: &Address) -> Result<Socket, ConnectError> {
+pub(crate) async fn upgrade(options: &Options, address: &Address) -> Result<Socket, ConnectError> {
     let failed = |reason: String| ConnectError::Handshake {
         address: address.clone(),
         reason,

@@ -14,7 +14,8 @@
 //!
 //! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments,
 //! streamed messages, search, invitations, moderation, device credentials, push registration and account deletion.
-//! [`encryption`] adds end-to-end encryption, and [`network`] conversations across clusters.
+//! [`encryption`] adds end-to-end encryption, [`network`] conversations across clusters, and [`private`] contacts that
+//! servers do not store.
 
 mod account;
 mod address;
@@ -30,6 +31,7 @@ mod login;
 pub mod messenger;
 pub mod network;
 mod options;
+pub mod private;
 mod requests;
 mod rooms;
 mod route;

@@ -5,11 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
+use tim_e2ee::private::MailboxHost;
 use tim_e2ee::{Host, HostError};
 use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
+use tokio::sync::Mutex;
 
 use super::store::StateFile;
+use crate::private::Pool;
 use crate::{Advice, Client, RequestError};
 
 /// How long an operation is retried after transient failures.
@@ -78,15 +81,17 @@ pub struct ClientHost {
     file: Option<Arc<StateFile>>,
     requests: Arc<AtomicU64>,
     retry_max: Duration,
+    pub(super) mailboxes: Arc<Mutex<Pool>>,
 }
 
 impl ClientHost {
-    pub(super) const fn new(client: Client, file: Option<Arc<StateFile>>, requests: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(client: Client, file: Option<Arc<StateFile>>, requests: Arc<AtomicU64>) -> Self {
         Self {
             client,
             file,
             requests,
             retry_max: RETRY_MAX,
+            mailboxes: Arc::default(),
         }
     }
 
@@ -103,14 +108,7 @@ impl Host for ClientHost {
     async fn call(&self, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
         let retries = Retries::within(self.retry_max);
-        match Box::pin(call(&self.client, &self.requests, &request, retries)).await {
-            Ok(response) => Ok(String::from_utf8(response.encode_payload(Encoding::Json).into())?),
-            Err(RequestError::Rejected(rejection)) => {
-                let error = serde_json::json!({"error": {"code": rejection.number, "info": rejection.info}});
-                Ok(error.to_string())
-            }
-            Err(error) => Err(error.into()),
-        }
+        to_json(Box::pin(call(&self.client, &self.requests, &request, retries)).await)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
@@ -123,5 +121,47 @@ impl Host for ClientHost {
     fn now_ms(&self) -> u64 {
         let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         elapsed.as_millis().try_into().unwrap_or(u64::MAX)
+    }
+}
+
+impl MailboxHost for ClientHost {
+    fn url(&self) -> String {
+        let current = self.client.address().map(|(_, address)| address.clone());
+        let first = || {
+            self.client
+                .servers()
+                .into_iter()
+                .flat_map(|server| server.addresses)
+                .next()
+        };
+        current
+            .or_else(first)
+            .map(|address| address.to_string())
+            .unwrap_or_default()
+    }
+
+    async fn mailbox_info(&self, url: &str) -> Result<String, HostError> {
+        let info = Box::pin(self.mailboxes.lock().await.info(url)).await?;
+        to_json(Ok(TimResponse {
+            mailbox_info: Some(info),
+            ..TimResponse::default()
+        }))
+    }
+
+    async fn call_mailbox(&self, url: &str, request: String) -> Result<String, HostError> {
+        let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
+        to_json(Box::pin(self.mailboxes.lock().await.call(url, request)).await)
+    }
+}
+
+/// Returns a refusal as a response, as the device expects it.
+fn to_json(result: Result<TimResponse, RequestError>) -> Result<String, HostError> {
+    match result {
+        Ok(response) => Ok(String::from_utf8(response.encode_payload(Encoding::Json).into())?),
+        Err(RequestError::Rejected(rejection)) => {
+            let error = serde_json::json!({"error": {"code": rejection.number, "info": rejection.info}});
+            Ok(error.to_string())
+        }
+        Err(error) => Err(error.into()),
     }
 }

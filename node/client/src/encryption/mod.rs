@@ -54,6 +54,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::driver::Order;
 use crate::messenger::{Chat, ForwardError, MessengerOptions, TransferError};
+use crate::private::Pool;
 use crate::{Client, Confirm, ConnectError, Events, Options, Rejection, RequestError, SendError};
 
 pub use files::UploadedFile;
@@ -126,6 +127,7 @@ struct Shared {
     requests: Arc<AtomicU64>,
     /// The host that stored the grants of the outbound sessions.
     grants_host: AtomicUsize,
+    mailboxes: Arc<Mutex<Pool>>,
 }
 
 impl fmt::Debug for Encryption {
@@ -168,6 +170,7 @@ impl Encryption {
         let requests = Arc::<AtomicU64>::default();
         let (state, file) = store.into_parts();
         let host = ClientHost::new(client.clone(), file, Arc::clone(&requests));
+        let mailboxes = Arc::clone(&host.mailboxes);
         let device = Mutex::new(Device::new(host, client.node(), state)?);
         Ok(Self(Arc::new(Shared {
             client,
@@ -175,6 +178,7 @@ impl Encryption {
             senders: Mutex::default(),
             requests,
             grants_host: AtomicUsize::default(),
+            mailboxes,
         })))
     }
 
@@ -188,6 +192,11 @@ impl Encryption {
     /// wait until the guard is dropped.
     pub async fn device(&self) -> MutexGuard<'_, Device<ClientHost>> {
         self.0.device.lock().await
+    }
+
+    /// Locks the connections for private contacts. Lock the device first.
+    pub(crate) async fn mailboxes(&self) -> MutexGuard<'_, Pool> {
+        self.0.mailboxes.lock().await
     }
 
     /// The number of requests for keys and history so far, without retries.
@@ -239,7 +248,7 @@ impl Encryption {
 
 impl From<&Chat> for tim_e2ee::Chat {
     fn from(chat: &Chat) -> Self {
-        match chat.clone() {
+        match chat.canonical() {
             Chat::Peer(peer) => Self::Peer(peer),
             Chat::Room(room) => Self::Room(room),
         }

@@ -1,0 +1,301 @@
+//! A device's connections without a login, one per cluster.
+//!
+//! Requests hold the device's lock, so they wait only briefly for a cluster that has failed before. The attempt to connect
+//! continues in the background.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rustls::ClientConfig;
+use tim_e2ee::HostError;
+use tim_wire::extension::mailbox::{TimMailbox, TimMailboxInfo};
+use tim_wire::extension::{TimRequest, TimResponse};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+
+use super::connection::MailboxConnection;
+use super::target;
+use crate::backoff::Backoff;
+use crate::{Address, ConnectError, ReconnectPolicy, RequestError, Server};
+
+const CLUSTERS_MAX: usize = 64;
+/// How long a request waits for a connection to a cluster that has failed before.
+const RETRY_WAIT: Duration = Duration::from_millis(500);
+/// A connection without subscriptions is closed after this time without a request.
+const IDLE_MAX: Duration = Duration::from_secs(300);
+const BACKOFF: ReconnectPolicy = ReconnectPolicy {
+    wait_min: Duration::from_millis(200),
+    wait_max: Duration::from_secs(30),
+    attempts_max: None,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Pool {
+    own: Vec<Server>,
+    tls: Option<Arc<ClientConfig>>,
+    pages: Option<mpsc::Sender<TimMailbox>>,
+    /// By their first address.
+    clusters: HashMap<Address, Cluster>,
+    /// The URLs whose subscriptions have ended, or that are reachable again.
+    changed: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+struct Cluster {
+    /// The URLs that were used for it since it was last reported as changed.
+    urls: BTreeSet<String>,
+    connection: Option<MailboxConnection>,
+    subscriptions: Subscriptions,
+    dial: Option<Dial>,
+    /// Failures since the last response.
+    failures: u32,
+    last_error: String,
+    retry_at: Instant,
+    used_at: Instant,
+}
+
+/// The mailboxes that a connection may send events for, or `None` once an event was dropped.
+#[derive(Debug, Clone)]
+struct Subscriptions(Arc<std::sync::Mutex<Option<HashSet<Bytes>>>>);
+
+#[derive(Debug)]
+struct Dial(JoinHandle<Result<MailboxConnection, ConnectError>>);
+
+impl Drop for Dial {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Subscriptions {
+    fn new() -> Self {
+        Self(Arc::new(Some(HashSet::new()).into()))
+    }
+
+    fn with<T>(&self, access: impl FnOnce(&mut Option<HashSet<Bytes>>) -> T) -> T {
+        access(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Passes on no page after a dropped one, because it would hide the gap.
+    fn forward(&self, page: TimMailbox, pages: &mpsc::Sender<TimMailbox>) {
+        self.with(|subscribed| {
+            if subscribed.as_ref().is_some_and(|ids| ids.contains(&page.id)) && pages.try_send(page).is_err()
+            {
+                *subscribed = None;
+            }
+        });
+    }
+}
+
+impl Pool {
+    /// Closes all connections. Later ones send their events to `pages`.
+    pub(super) fn restart(
+        &mut self,
+        own: Vec<Server>,
+        tls: Option<Arc<ClientConfig>>,
+        pages: mpsc::Sender<TimMailbox>,
+    ) {
+        self.close();
+        (self.own, self.tls, self.pages) = (own, tls, Some(pages));
+    }
+
+    /// Closes all connections, unless a later [`Self::restart`] has taken them over.
+    pub(super) fn stop(&mut self) {
+        if self.pages.take_if(|pages| pages.is_closed()).is_some() {
+            self.close();
+        }
+    }
+
+    fn close(&mut self) {
+        let clusters = self.clusters.drain();
+        self.changed
+            .extend(clusters.flat_map(|(_, cluster)| cluster.urls));
+    }
+
+    /// Drops broken and idle connections. Returns the URLs whose contacts must be polled again.
+    pub(super) fn sweep(&mut self) -> BTreeSet<String> {
+        for cluster in self.clusters.values_mut() {
+            if cluster.drop_broken() || cluster.dial.as_ref().is_some_and(|dial| dial.0.is_finished()) {
+                self.changed.append(&mut cluster.urls);
+            }
+        }
+        (self.clusters).retain(|_, cluster| cluster.is_subscribed() || cluster.used_at.elapsed() < IDLE_MAX);
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Returns the nonce and limits of the connection to `url`, which it opens if necessary.
+    pub(crate) async fn info(&mut self, url: &str) -> Result<TimMailboxInfo, HostError> {
+        let pages = (self.pages.clone()).ok_or("call Encryption::private_contacts first")?;
+        let (key, server) = self.resolve(url)?;
+        if !self.clusters.contains_key(&key) {
+            self.make_room()?;
+        }
+        let cluster = self.clusters.entry(key).or_insert_with(Cluster::new);
+        if cluster.drop_broken() {
+            self.changed.append(&mut cluster.urls);
+        }
+        cluster.urls.insert(url.to_owned());
+        cluster.used_at = Instant::now();
+        if cluster.connection.is_none() {
+            cluster.connect(server, pages).await;
+        }
+        match &cluster.connection {
+            Some(connection) => Ok(connection.info().clone()),
+            None => Err(cluster.last_error.clone().into()),
+        }
+    }
+
+    /// Opens no connection, because the request is signed for the one of the last [`Self::info`].
+    pub(crate) async fn call(&mut self, url: &str, request: TimRequest) -> Result<TimResponse, RequestError> {
+        let key = self.resolve(url).map_err(|_| RequestError::Disconnected)?.0;
+        let cluster = self.clusters.get_mut(&key).ok_or(RequestError::Disconnected)?;
+        let connection = cluster.connection.as_ref().ok_or(RequestError::Disconnected)?;
+        let subscription = (request.mailbox.as_ref()).filter(|fields| fields.subscribe == Some(true));
+        if let Some(id) = subscription.and_then(|fields| fields.id.clone()) {
+            (cluster.subscriptions).with(|subscribed| subscribed.as_mut().map(|ids| ids.insert(id)));
+        }
+        let result = connection.call(request).await;
+        match &result {
+            Ok(_) | Err(RequestError::Rejected(_)) => cluster.failures = 0,
+            Err(error) => {
+                cluster.fail(format!("{key}: {error}"));
+                self.changed.append(&mut cluster.urls);
+            }
+        }
+        result
+    }
+
+    fn resolve(&self, url: &str) -> Result<(Address, Server), HostError> {
+        let server = target::server_at(url, &self.own, self.tls.as_ref())?;
+        let key = server.addresses.first().ok_or(ConnectError::NoAddress)?;
+        Ok((key.clone(), server))
+    }
+
+    /// At the limit, evicts the least recently used cluster without subscriptions.
+    fn make_room(&mut self) -> Result<(), HostError> {
+        if self.clusters.len() < CLUSTERS_MAX {
+            return Ok(());
+        }
+        let unsubscribed = self
+            .clusters
+            .iter()
+            .filter(|(_, cluster)| !cluster.is_subscribed());
+        let oldest = unsubscribed.min_by_key(|(_, cluster)| cluster.used_at);
+        let full = || format!("your mailboxes are on {CLUSTERS_MAX} clusters; move some of them here");
+        let key = oldest.ok_or_else(full)?.0.clone();
+        self.clusters.remove(&key);
+        Ok(())
+    }
+}
+
+impl Cluster {
+    fn new() -> Self {
+        Self {
+            urls: BTreeSet::new(),
+            connection: None,
+            subscriptions: Subscriptions::new(),
+            dial: None,
+            failures: 0,
+            last_error: String::new(),
+            retry_at: Instant::now(),
+            used_at: Instant::now(),
+        }
+    }
+
+    fn is_subscribed(&self) -> bool {
+        let has_any =
+            |subscribed: &mut Option<HashSet<Bytes>>| subscribed.as_ref().is_none_or(|ids| !ids.is_empty());
+        self.connection.is_some() && self.subscriptions.with(has_any)
+    }
+
+    /// Drops a connection that has closed or lost an event, and returns whether there was one.
+    fn drop_broken(&mut self) -> bool {
+        let has_gap = self.subscriptions.with(|subscribed| subscribed.is_none());
+        (self.connection)
+            .take_if(|connection| has_gap || connection.is_closed())
+            .is_some()
+    }
+
+    fn fail(&mut self, error: String) {
+        let mut backoff = Backoff::new(BACKOFF, 1, 0).after_quick_breaks(self.failures);
+        let wait = backoff
+            .next(rand::random())
+            .map_or(BACKOFF.wait_max, |attempt| attempt.wait);
+        (self.connection, self.dial) = (None, None);
+        (self.failures, self.last_error) = (self.failures.saturating_add(1), error);
+        self.retry_at = Instant::now() + wait;
+    }
+
+    /// Sets either the connection or the last error.
+    async fn connect(&mut self, mut server: Server, pages: mpsc::Sender<TimMailbox>) {
+        let wait = match (&self.dial, self.failures) {
+            (Some(_), _) => Duration::ZERO,
+            (None, _) if Instant::now() < self.retry_at => return,
+            (None, 0) => server.connect_timeout,
+            (None, _) => RETRY_WAIT,
+        };
+        if self.failures == 0 {
+            let address = server.addresses.first().map(ToString::to_string);
+            self.last_error = format!("{}: no connection yet", address.unwrap_or_default());
+        }
+        let dial = self.dial.get_or_insert_with(|| {
+            self.subscriptions = Subscriptions::new();
+            // Spreads the clients, and gets past an address that accepts connections but does not respond.
+            let first = rand::random_range(0..server.addresses.len().max(1));
+            server.addresses.rotate_left(first);
+            Dial(tokio::spawn(open(server, self.subscriptions.clone(), pages)))
+        });
+        match timeout(wait, &mut dial.0).await {
+            Ok(Ok(Ok(connection))) => (self.connection, self.dial) = (Some(connection), None),
+            Ok(Ok(Err(error))) => self.fail(error.to_string()),
+            Ok(Err(error)) => self.fail(error.to_string()),
+            Err(_) => {}
+        }
+    }
+}
+
+/// Tries each address once.
+async fn open(
+    server: Server,
+    subscriptions: Subscriptions,
+    pages: mpsc::Sender<TimMailbox>,
+) -> Result<MailboxConnection, ConnectError> {
+    let mut last = ConnectError::NoAddress;
+    for address in &server.addresses {
+        let (subscriptions, pages) = (subscriptions.clone(), pages.clone());
+        let forward = move |page| subscriptions.forward(page, &pages);
+        match MailboxConnection::open(&server, address, forward).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_subscribed_pages_pass_and_none_after_a_dropped_one() {
+        let (pages, mut received) = mpsc::channel(1);
+        let subscriptions = Subscriptions::new();
+        subscriptions.with(|subscribed| subscribed.as_mut().unwrap().insert("own".into()));
+        let push = |id: &'static str| {
+            let page = TimMailbox {
+                id: id.into(),
+                ..TimMailbox::default()
+            };
+            subscriptions.forward(page, &pages);
+        };
+        for id in ["foreign", "own", "own"] {
+            push(id);
+        }
+        assert_eq!(received.try_recv().unwrap().id, "own");
+        push("own");
+        assert!(received.try_recv().is_err());
+    }
+}
