@@ -14,6 +14,7 @@ mod network;
 mod opening;
 mod password;
 mod people;
+mod private;
 mod session;
 
 pub use accounts::Accounts;
@@ -29,6 +30,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::path::PathBuf;
 use tim_catalogue::command_line;
 use tim_client::Server;
+use tim_client::network::is_meant_as_address;
+use tim_client::private::is_invitation;
 
 /// Where to talk, and where passwords are kept.
 struct Place {
@@ -83,12 +86,11 @@ fn file_name(name: &str) -> String {
 /// # Errors
 /// No server answers, or it refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    if arguments.network
-        || arguments
-            .peer
-            .as_deref()
-            .is_some_and(network::is_meant_as_address)
-    {
+    // A private invitation is a secret, and must not reach the server as an account's name.
+    if arguments.private || arguments.peer.as_deref().is_some_and(is_invitation) {
+        return Box::pin(private::run(terminal, global, arguments)).await;
+    }
+    if arguments.network || arguments.peer.as_deref().is_some_and(is_meant_as_address) {
         return Box::pin(session::run_as_address(terminal, global, arguments)).await;
     }
     let login = &arguments.login;

@@ -167,6 +167,21 @@ fn trusting(addresses: Vec<Address>, authorities: Option<&Path>) -> Outcome<Serv
         })?);
         return Ok(Server { tls, ..server });
     };
+    trusting_file(server, file)
+}
+
+/// Returns the trust for contacts' clusters: the CAs in a file, or else the system's if it has any.
+///
+/// # Errors
+/// The file cannot be used.
+pub fn trusting_others(authorities: Option<&Path>) -> Outcome<Option<Arc<ClientConfig>>> {
+    match authorities {
+        Some(file) => Ok(trusting_file(Server::at([]), file)?.tls),
+        None => Ok(trusting_this_system().ok()),
+    }
+}
+
+fn trusting_file(server: Server, file: &Path) -> Outcome<Server> {
     let refused = |why: String| Failure::usage(format!("--ca {}: {why}", file.display()));
     let pem = std::fs::read(file).map_err(|error| refused(error.to_string()))?;
     server.trusting(&pem).map_err(|error| refused(error.to_string()))

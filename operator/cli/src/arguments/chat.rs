@@ -47,6 +47,9 @@ pub struct ChatArguments {
     /// Chat as your address; PEER can then be a name that you have given with /name
     #[arg(long)]
     pub network: bool,
+    /// Chat with private contacts, which servers do not store; PEER is then a private invitation or a contact's name
+    #[arg(long)]
+    pub private: bool,
 }
 
 /// `tim export`.

@@ -162,6 +162,9 @@ pub(super) fn read(line: &str) -> Line {
     let (verb, rest) = command
         .split_once(char::is_whitespace)
         .map_or((command, ""), |(verb, rest)| (verb, rest.trim()));
+    if rest.split_whitespace().any(tim_client::private::is_invitation) {
+        return Line::Wrong("accept a private invitation with tim chat --private".to_owned());
+    }
     let argument = (!rest.is_empty()).then(|| rest.to_owned());
     match (verb, rest) {
         ("back", "") => Line::Back(None),
@@ -299,6 +302,7 @@ mod tests {
             "/history -1",
             "/status",
             "/bakc",
+            "/chat tim-private:secret",
             "/friends of",
             "/room new",
             "/room leave now",

@@ -19,6 +19,8 @@ pub(super) enum Purpose<'a> {
     Chat,
     /// Logs in as the device in these files, and decrypts the events.
     EncryptedChat(&'a KeyFiles),
+    /// Like `EncryptedChat`, but confirms no delivery.
+    PrivateChat(&'a KeyFiles),
     /// Confirms no delivery, and never registers the account.
     Export,
     /// Confirms no delivery.
@@ -142,15 +144,16 @@ impl Attempt<'_> {
             options.confirm = Confirm::ByApplication;
         }
         let messenger = MessengerOptions::default().failover();
-        let (client, events, encryption) = if let Purpose::EncryptedChat(files) = self.purpose {
-            let store = DeviceStore::open(&files.device)?;
-            let is_shared = store.is_shared();
-            let (encryption, events) = Box::pin(Encryption::connect(options, messenger, store)).await?;
-            (encryption.client().clone(), events, Some((encryption, is_shared)))
-        } else {
-            let (client, events) = Box::pin(Client::connect_messenger(options, messenger)).await?;
-            (client, events, None)
-        };
+        let (client, events, encryption) =
+            if let Purpose::EncryptedChat(files) | Purpose::PrivateChat(files) = self.purpose {
+                let store = DeviceStore::open(&files.device)?;
+                let is_shared = store.is_shared();
+                let (encryption, events) = Box::pin(Encryption::connect(options, messenger, store)).await?;
+                (encryption.client().clone(), events, Some((encryption, is_shared)))
+            } else {
+                let (client, events) = Box::pin(Client::connect_messenger(options, messenger)).await?;
+                (client, events, None)
+            };
         let text = password.to_owned();
         Ok(Login {
             client,

@@ -10,6 +10,7 @@ mod databases;
 mod load;
 mod people;
 mod privacy;
+mod private_contacts;
 mod recovery;
 mod repartitions;
 mod trouble;

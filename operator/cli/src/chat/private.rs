@@ -1,0 +1,106 @@
+//! `tim chat --private`: a chat with contacts that servers do not store.
+//!
+//! It sends no friend request or ordinary message, and confirms none, so those wait for an ordinary chat.
+
+mod command;
+mod screen;
+mod session;
+
+use super::keys::{self, KeyFiles};
+use super::opening::{self, Purpose};
+use super::{Place, network, place};
+use crate::arguments::{ChatArguments, Global, LoginArguments};
+use crate::failure::{Failure, Outcome};
+use crate::servers;
+use crate::terminal::{Terminal, of_others};
+use std::fmt::Display;
+use tim_catalogue::command_line;
+use tim_client::encryption::{DeviceStore, Encryption};
+use tim_client::private::{PrivateOptions, inspect, is_invitation};
+use tim_client::{Confirm, Events};
+
+fn failure(cause: impl Display) -> Failure {
+    Failure::new(
+        &command_line::PRIVATE_CONTACT_FAILED,
+        of_others(&cause.to_string()),
+    )
+}
+
+pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
+    let (login, peer) = (&arguments.login, arguments.peer.as_deref());
+    if arguments.reset_identity {
+        return Err(
+            Failure::usage("--reset-identity does not apply to a private chat")
+                .remedy("reset it with tim chat --encrypt --reset-identity, which ends all private contacts"),
+        );
+    }
+    if let Some(invitation) = peer.filter(|peer| is_invitation(peer)) {
+        inspect(invitation).map_err(failure)?;
+    }
+    let (place, encryption, events) = match arguments.network {
+        true => Box::pin(log_in_as_address(terminal, global, login)).await?,
+        false => Box::pin(log_in(terminal, global, login)).await?,
+    };
+    let mut options = PrivateOptions::default();
+    if let Some(tls) = servers::trusting_others(login.ca.as_deref())? {
+        options = options.trusting(tls);
+    }
+    let (contacts, changes) = Box::pin(encryption.private_contacts(options))
+        .await
+        .map_err(failure)?;
+    terminal.message(format!(
+        "{} · you are {} · private contacts · /help lists commands",
+        place.shown, login.account
+    ));
+    let session = session::Session::new(terminal, &encryption, contacts);
+    let outcome = Box::pin(session.run(peer, events, changes)).await;
+    encryption.client().clone().close().await;
+    outcome
+}
+
+async fn log_in(
+    terminal: &Terminal,
+    global: &Global,
+    login: &LoginArguments,
+) -> Outcome<(Place, Encryption, Events)> {
+    let place = place(global, login).await?;
+    let files = KeyFiles::of(&place, login);
+    let session = Box::pin(opening::open(
+        terminal,
+        &place,
+        &login.account,
+        Purpose::PrivateChat(&files),
+    ))
+    .await?;
+    let (encryption, is_shared) = session
+        .encryption
+        .ok_or_else(|| keys::failure("this device has no keys"))?;
+    // The history is in the device's file, which a second process could not save.
+    keys::require_exclusive(is_shared)?;
+    Box::pin(files.set_up(terminal, &encryption, is_shared)).await?;
+    Ok((place, encryption, session.events))
+}
+
+async fn log_in_as_address(
+    terminal: &Terminal,
+    global: &Global,
+    login: &LoginArguments,
+) -> Outcome<(Place, Encryption, Events)> {
+    let owner = Box::pin(network::Owner::at_any_host(terminal, global, login)).await?;
+    owner.require_keys()?;
+    let files = owner.key_files(global, login, owner.address()?);
+    let standby = Box::pin(owner.standby(terminal, global)).await?;
+    let store = DeviceStore::open(&files.device).map_err(keys::failure)?;
+    keys::require_exclusive(store.is_shared())?;
+    let (encryption, session) =
+        Box::pin(owner.log_in_as_address(store, standby, Confirm::ByApplication)).await?;
+    let place = owner.close().await;
+    Box::pin(network::set_up_device(
+        terminal,
+        &files,
+        (&encryption, false),
+        None,
+    ))
+    .await?;
+    Ok((place, encryption, session.events))
+}
