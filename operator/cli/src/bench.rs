@@ -1,7 +1,7 @@
 //! `tim bench`: measures any server that speaks tim, and checks that nothing is lost, doubled or reordered.
 //!
 //! ```text
-//!   accounts ──▶ load (direct, relay, rooms, idle, reconnect, logins, storm, encrypted) ──▶ measured + checker ──▶ report, exit code
+//!   accounts ──▶ load (direct, rooms, idle, ...) ──▶ measured + checker ──▶ report, exit code
 //! ```
 //!
 //! Figures without zero loss, zero duplicates and kept order are no figures: the checker decides the exit code.
@@ -13,11 +13,13 @@ mod direct;
 mod encrypted;
 mod idle;
 mod logins;
+mod mailboxes;
 mod measured;
 mod pace;
 mod pairs;
 mod payload;
 mod place;
+mod private;
 mod reconnect;
 mod relay;
 mod report;
@@ -96,6 +98,8 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
         BenchLoad::Logins => logins::run(&bench, &server).await,
         BenchLoad::Storm => storm::run(&bench, &server).await,
         BenchLoad::Encrypted => Box::pin(encrypted::run(&bench, &server)).await,
+        BenchLoad::Mailboxes => Box::pin(mailboxes::run(&bench, &server)).await,
+        BenchLoad::Private => Box::pin(private::run(&bench, &server)).await,
     };
     progress.abort();
     let figures = Figures {
@@ -138,6 +142,8 @@ fn describe(arguments: &BenchArguments) -> String {
     match arguments.load {
         BenchLoad::Direct => format!("direct: {} pairs, {pace}, {seconds} s", arguments.pairs),
         BenchLoad::Relay => format!("relay: {} pairs, {pace}, {seconds} s", arguments.pairs),
+        BenchLoad::Mailboxes => format!("mailboxes: {} pairs, {pace}, {seconds} s", arguments.pairs),
+        BenchLoad::Private => format!("private: one message at a time, {seconds} s"),
         BenchLoad::Rooms => {
             let (rooms, members, absent) = (arguments.rooms, arguments.members, arguments.absent);
             let silent = arguments.silent;

@@ -24,6 +24,10 @@ pub enum BenchLoad {
     Storm,
     /// Encrypted messages, their history on a new device, and the first message to an encrypted room
     Encrypted,
+    /// The server's load from private contacts: each message is one fetch and two puts of at least 1 KiB
+    Mailboxes,
+    /// Latency between two private contacts, with their encryption, one message at a time
+    Private,
 }
 
 /// `tim bench`.

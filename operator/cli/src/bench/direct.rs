@@ -8,7 +8,7 @@ use super::pairs::{self, Pair};
 use super::payload;
 use super::report::{Checks, Figures};
 use super::sending::{Echoes, Period, Sender};
-use super::server_load::ServerLoad;
+use super::server_load::{Look, ServerLoad};
 use crate::failure::{Failure, Outcome};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -45,7 +45,16 @@ pub(super) async fn measure(
     period: Period,
 ) -> Outcome<(Figures, Echoes)> {
     let before = server.look();
-    let (sending, shared) = begin(bench, pairs, period);
+    collect(bench, (server, &before), period, begin(bench, pairs, period)).await
+}
+
+/// Waits for the senders and their deliveries.
+pub(super) async fn collect(
+    bench: &Bench<'_>,
+    (server, before): (&ServerLoad, &Look),
+    period: Period,
+    (sending, shared): (Sending, Vec<Arc<Shared>>),
+) -> Outcome<(Figures, Echoes)> {
     let counting = bench
         .folder
         .clone()
@@ -55,7 +64,7 @@ pub(super) async fn measure(
         echoes.add(&task.await.map_err(|error| Failure::unexpected(&error))?);
     }
     let elapsed = period.start.elapsed();
-    let taken = server.since(&before);
+    let taken = server.since(before);
     let n_delivered = |both: &Arc<Shared>| both.lane.lock().n_delivered() as u64;
     arriving::await_all(
         || shared.iter().map(n_delivered).sum(),
@@ -148,25 +157,29 @@ impl Shared {
             start,
         }
     }
-}
 
-impl Inbox for Arc<Shared> {
-    fn arrived(&self, message: &TimMessage) {
+    /// Counts a delivery, unless its text is not a payload of this run.
+    pub(super) fn delivered(&self, text: Option<&str>, mid: Option<i64>) {
         let elapsed = self.start.elapsed();
-        let text = message.data_string.as_deref();
         let Some((sequence, sent)) = text.and_then(payload::read) else {
             return;
         };
         let first = {
             let mut lane = self.lane.lock();
             let before = lane.n_delivered();
-            lane.delivered(sequence, message.mid);
+            lane.delivered(sequence, mid);
             lane.n_delivered() > before
         };
         if first {
             Live::raise(&self.live.delivered);
             self.delivery.lock().record(elapsed.saturating_sub(sent));
         }
+    }
+}
+
+impl Inbox for Arc<Shared> {
+    fn arrived(&self, message: &TimMessage) {
+        self.delivered(message.data_string.as_deref(), message.mid);
     }
 
     fn reconnected(&self) {

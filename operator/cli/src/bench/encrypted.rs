@@ -87,7 +87,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-async fn set_up(login: &LoggedIn) -> Outcome<(Encryption, RecoveryKey)> {
+pub(super) async fn set_up(login: &LoggedIn) -> Outcome<(Encryption, RecoveryKey)> {
     let encryption = Encryption::new(login.client.clone(), DeviceStore::in_memory()).map_err(failed)?;
     let key = RecoveryKey::generate();
     let created = Box::pin(encryption.device().await.create(&key, DEVICE_NAME)).await;

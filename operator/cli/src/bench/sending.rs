@@ -8,7 +8,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_client::wire::TimMessage;
-use tim_client::{Client, SendError, Sent};
+use tim_client::{Client, Receipt, SendError, Sent};
 
 /// What the client itself may need to give a message up, beyond the time it has for the answer.
 const GIVING_UP: Duration = Duration::from_secs(1);
@@ -57,9 +57,25 @@ impl Echoes {
     }
 }
 
+/// Takes a sender's messages in order.
+pub(super) trait Outlet {
+    /// Becomes a message's outcome.
+    type Receipt: Future<Output = Result<Sent, SendError>>;
+
+    async fn submit(&self, message: TimMessage) -> Result<Self::Receipt, SendError>;
+}
+
+impl Outlet for Client {
+    type Receipt = Receipt;
+
+    async fn submit(&self, message: TimMessage) -> Result<Receipt, SendError> {
+        Self::submit(self, message).await
+    }
+}
+
 /// One who writes. `Stored` is told what was acknowledged: its number, the server's number, and since when it was under way.
-pub(super) struct Sender<Stored> {
-    pub(super) client: Client,
+pub(super) struct Sender<To, Stored> {
+    pub(super) client: To,
     /// What every message is but for its text.
     pub(super) message: TimMessage,
     pub(super) pace: Pace,
@@ -71,7 +87,7 @@ pub(super) struct Sender<Stored> {
     pub(super) stored: Stored,
 }
 
-impl<Stored: Fn(u64, Option<i64>, Instant)> Sender<Stored> {
+impl<To: Outlet, Stored: Fn(u64, Option<i64>, Instant)> Sender<To, Stored> {
     pub(super) async fn run(self) -> Echoes {
         let mut echoes = Echoes::new();
         let mut under_way = FuturesUnordered::new();
