@@ -3,11 +3,14 @@
 //! The border crate keeps it up to date. All other code only reads it and reports backlog and errors.
 
 mod peer;
+mod tickets;
 mod topology;
 
-pub use peer::{Backlog, Connection, Link, PeerState, PeerStatus};
+pub use peer::{Backlog, Connection, Link, PeerState, PeerStatus, Retirement};
+pub use tickets::SharedTickets;
 pub use topology::{DeploymentId, Member, Phase, Topology};
 
+use arc_swap::ArcSwap;
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
@@ -30,6 +33,8 @@ pub struct DataCenters {
     /// Notifies only when a link changes.
     peers: watch::Sender<BTreeMap<DataCenterNumber, Peer>>,
     admits_clients: watch::Sender<bool>,
+    /// Follows the link key file.
+    pub tickets: ArcSwap<SharedTickets>,
 }
 
 impl DataCenters {
@@ -41,6 +46,7 @@ impl DataCenters {
             topology: watch::Sender::new(Arc::new(topology.clone())),
             peers: watch::Sender::default(),
             admits_clients: watch::Sender::new(false),
+            tickets: ArcSwap::default(),
         };
         handle.set_topology(topology);
         Some(handle)
@@ -169,6 +175,26 @@ impl DataCenters {
         self.update(peer, false, |peer| match error {
             Some(error) => drop(peer.errors.insert(source, error)),
             None => drop(peer.errors.remove(source)),
+        });
+    }
+
+    /// Records how many of a peer's attachments this data centre lacks, and why. Only one node reports them.
+    pub fn report_files(&self, peer: DataCenterNumber, missing: u64, cause: Option<Report>) {
+        self.update(peer, false, |peer| (peer.files_missing, peer.files_cause) = (missing, cause));
+    }
+
+    /// How far this node has come with retiring a peer.
+    pub fn retirement(&self, peer: DataCenterNumber) -> Retirement {
+        let peers = self.peers.borrow();
+        peers.get(&peer).map(|peer| peer.retirement).unwrap_or_default()
+    }
+
+    /// Changes [`Self::retirement`] if it is one of `from`.
+    pub fn change_retirement(&self, peer: DataCenterNumber, from: &[Retirement], to: Retirement) {
+        self.update(peer, false, |peer| {
+            if from.contains(&peer.retirement) {
+                peer.retirement = to;
+            }
         });
     }
 

@@ -1,6 +1,7 @@
 //! Answers to invitations, and invitation links.
 //!
 //! A link is an encrypted ticket, so creating one stores nothing. It names the room's link epoch, which a revocation replaces.
+//! With data centres it is encrypted under their link key, and otherwise under the storage key.
 
 use crate::command::Command;
 use crate::draft::Draft;
@@ -102,8 +103,11 @@ impl Service {
             epoch: found.settings.link_epoch,
             expires_ms: clock::wall_ms() + seconds * 1_000,
         };
-        let ticket = databases.store().issue_ticket(&link);
-        let ticket = ticket.ok_or_else(|| Error::overloaded("the active storage key is not loaded"))?;
+        let ticket = match &self.runtime.data_centers {
+            Some(data_centers) => data_centers.tickets.load().issue(&link),
+            None => databases.store().issue_ticket(&link),
+        };
+        let ticket = ticket.ok_or_else(|| Error::overloaded("the key that encrypts links is not loaded"))?;
         Ok((URL_SAFE_NO_PAD.encode(ticket), link.expires_ms))
     }
 
@@ -122,9 +126,11 @@ impl Service {
     pub async fn join_by_link(&self, principal: &Principal, token: &str) -> Result<RoomId, Error> {
         self.require_invitations(principal, "an invitation link")?;
         let ticket = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        let link = self.runtime.databases.store().open_ticket::<Link>(&ticket);
+        let data_centers = self.runtime.data_centers.as_ref();
+        let link = data_centers.and_then(|data_centers| data_centers.tickets.load().open::<Link>(&ticket));
+        let link = link.or_else(|| self.runtime.databases.store().open_ticket(&ticket));
         let link = link.filter(|link| link.purpose == PURPOSE);
-        let link = link.ok_or_else(|| invalid("the link is damaged, or older than the storage key"))?;
+        let link = link.ok_or_else(|| invalid("the link is damaged, or its key has been rotated"))?;
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }

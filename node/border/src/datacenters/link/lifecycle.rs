@@ -3,6 +3,7 @@
 use super::activation;
 use super::nodes::Nodes;
 use super::record::Record;
+use super::retirement;
 use super::storage::{self, Copies};
 use super::tls::Tls;
 use super::{BorderLink, waiting};
@@ -162,7 +163,7 @@ impl BorderLink {
             ),
             Some(mut record) => {
                 record.check_identity(&config).map_err(SyncError::Identity)?;
-                let conflict = record.adopt(&config);
+                let conflict = retirement::adopt(&self.border, &mut record, &config);
                 runtime
                     .board
                     .observe(Place::DataCenterMembers, Effect::Told, conflict);
@@ -220,6 +221,13 @@ impl BorderLink {
             .observe(Place::LinkKey, Effect::Told, error);
         if loaded.is_ok() || previous.is_err() {
             self.tls.store(Arc::new(loaded));
+            self.share_tickets();
+        }
+    }
+
+    pub(super) fn share_tickets(&self) {
+        if let Ok(tls) = &**self.tls.load() {
+            self.data_centers().tickets.store(Arc::clone(&tls.tickets));
         }
     }
 

@@ -13,6 +13,7 @@ mod lifecycle;
 mod metrics;
 mod nodes;
 mod record;
+mod retirement;
 mod server;
 mod storage;
 mod tls;
@@ -74,6 +75,7 @@ impl BorderLink {
             border,
             control,
         };
+        link.share_tickets();
         metrics::register(&link.border.data_centers);
         link.configure_store(&link.data_centers().topology());
         link.refuse_clients(waiting("reading the data centre's state from the databases"));

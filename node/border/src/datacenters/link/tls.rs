@@ -13,6 +13,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::path::Path;
 use std::sync::Arc;
 use tim_catalogue::{Report, configuration};
+use tim_node_runtime::datacenters::SharedTickets;
 use zeroize::Zeroizing;
 
 /// The name in every certificate. The handshake, not TLS, says which data centre is at the other end.
@@ -27,6 +28,7 @@ type Error = Box<dyn std::error::Error>;
 pub(super) struct Tls {
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
+    pub(super) tickets: Arc<SharedTickets>,
     source: Zeroizing<String>,
 }
 
@@ -60,7 +62,12 @@ impl Tls {
         if !(1..=KEYS_MAX).contains(&keys.len()) {
             return Err(format!("{} keys; expected 1 to {KEYS_MAX}", keys.len()).into());
         }
-        let authorities = keys.into_iter().map(authority).collect::<Result<Vec<_>, _>>()?;
+        let (mut authorities, mut tickets) = (Vec::new(), SharedTickets::default());
+        for key in keys {
+            let secret = decode(key)?;
+            authorities.push(authority(&secret)?);
+            tickets.add_key(&secret)?;
+        }
         let mut roots = RootCertStore::empty();
         for authority in &authorities {
             roots.add(authority.der().clone())?;
@@ -86,20 +93,25 @@ impl Tls {
         Ok(Self {
             client: Arc::new(client),
             server: Arc::new(server),
+            tickets: Arc::new(tickets),
             source,
         })
     }
 }
 
-fn authority(encoded: &str) -> Result<CertifiedIssuer<'static, KeyPair>, Error> {
+fn decode(encoded: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
     let secret = base64::engine::general_purpose::STANDARD.decode(encoded);
     let secret = Zeroizing::new(secret.map_err(|_| "not base64")?);
     if secret.len() != KEY_BYTES {
         return Err(format!("{} bytes; expected {KEY_BYTES}", secret.len()).into());
     }
+    Ok(secret)
+}
+
+fn authority(secret: &[u8]) -> Result<CertifiedIssuer<'static, KeyPair>, Error> {
     let mut seed = Zeroizing::new([0; KEY_BYTES]);
     hkdf::Salt::new(hkdf::HKDF_SHA256, &[])
-        .extract(&secret)
+        .extract(secret)
         .expand(&[LABEL], hkdf::HKDF_SHA256)?
         .fill(seed.as_mut_slice())?;
     let document = Ed25519KeyPair::from_seed_unchecked(seed.as_slice())?.to_pkcs8v1()?;

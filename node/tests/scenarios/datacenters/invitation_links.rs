@@ -1,0 +1,55 @@
+//! Invitation links between data centres whose storage keys differ.
+
+use crate::support::authority::base64_key;
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::messenger::{in_room, request};
+use crate::support::people::PRIVATE;
+use crate::support::raw::{Raw, register};
+use crate::support::{PATIENCE, replace_file};
+use serde_json::Value;
+use std::time::Duration;
+use tim_wire::extension::{TimRequest, op};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, TimReq};
+use tokio::time::{Instant, sleep};
+
+#[tokio::test(start_paused = true)]
+async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
+    let sites = Deployment::start(&[1, 1]).await;
+    let ring = [7, 8].map(base64_key).join("\n");
+    replace_file(&sites[EAST].directory.path().join("storage.key"), &ring);
+    let is_rotated = |_, body: &str| {
+        serde_json::from_str::<Value>(body).is_ok_and(|status| status["storageKey"]["completed"] == 2)
+    };
+    sites[EAST].until(0, "/status", "the rotation", is_rotated).await;
+
+    let log_in = async |site: usize, name: &str| {
+        let port = sites[site].nodes[0].client_port;
+        register(port, name, "secret").await;
+        Raw::messenger(port, name, None, Encoding::Json).await
+    };
+    let (mut alice, mut bob) = (log_in(EAST, "alice").await, log_in(WEST, "bob").await);
+    let new_room = TimReq {
+        rtype: Some(business::NEW_ROOM),
+        node: Some("plans".to_owned()),
+        req_int: Some(PRIVATE),
+        ..TimReq::default()
+    };
+    alice.send_struct(Command::Business, &new_room).await;
+    let room = alice.ack(Command::Business).await.n.unwrap();
+    let create = TimRequest {
+        seconds: Some(3_600),
+        ..in_room(op::CREATE_LINK, &room)
+    };
+    let join = TimRequest {
+        token: alice.call(create).await.token,
+        ..request(op::JOIN_BY_LINK)
+    };
+    // The link is refused until the room has been replicated.
+    let deadline = Instant::now() + PATIENCE;
+    while let Some(error) = bob.try_call(join.clone()).await.error {
+        assert!(Instant::now() < deadline, "{error:?}");
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(bob.call(join).await.room, Some(room));
+}
