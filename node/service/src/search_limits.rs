@@ -1,4 +1,4 @@
-//! Limits how often an account searches, and how many searches a node runs at once.
+//! Limits how often an account searches, and how many searches an account and a node run at once.
 
 use crate::error::{Error, Limit};
 use parking_lot::Mutex;
@@ -9,24 +9,35 @@ use tim_core::id::AccountId;
 use tim_core::rate::{Meter, Rate};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::{Runtime, clock};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 
 /// The most accounts whose rate is tracked.
 const ACCOUNTS_MAX: u64 = 100_000;
 /// A meter restarts after this time, which allows one more burst.
 const METER_LIFETIME: Duration = Duration::from_mins(10);
+/// The longest wait for a turn, whatever the time budget.
+const WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// Allows a scan until it is dropped.
+pub(crate) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
 
 #[derive(Debug)]
 pub(crate) struct SearchLimits {
     meters: ExpiringCache<AccountId, Arc<Mutex<Meter>>>,
+    /// An account has one place in the queue of `running`, so it cannot keep others out.
+    places: ExpiringCache<AccountId, Arc<tokio::sync::Mutex<()>>>,
     running: Semaphore,
+    /// Longer than the scans that a request finds running.
+    wait: Duration,
 }
 
 impl SearchLimits {
     pub(crate) fn new(config: &Search) -> Self {
         Self {
             meters: ExpiringCache::new(ACCOUNTS_MAX, METER_LIFETIME),
+            places: ExpiringCache::new(ACCOUNTS_MAX, METER_LIFETIME),
             running: Semaphore::new(config.concurrency_max as usize),
+            wait: WAIT_MAX.min(2 * Duration::from_millis(config.time_budget_millis)),
         }
     }
 
@@ -50,13 +61,45 @@ impl SearchLimits {
         })
     }
 
-    /// Waits for a turn to scan, for at most one time budget.
-    pub(crate) async fn turn(&self, runtime: &Runtime) -> Result<SemaphorePermit<'_>, Error> {
-        let timeout = Duration::from_millis(runtime.config.search.time_budget_millis);
-        let permit = tokio::time::timeout(timeout, self.running.acquire()).await;
-        permit.ok().and_then(Result::ok).ok_or_else(|| {
-            runtime.metrics.limit_reached("search.concurrency_max");
-            Error::overloaded("the node runs too many searches (search.concurrency_max); retry in a second")
-        })
+    /// Waits a limited time for a turn to scan.
+    pub(crate) async fn turn(&self, account: &AccountId) -> Option<Turn<'_>> {
+        let place = self.places.get_with(account.clone(), Arc::default);
+        let turn = async { Some((place.lock_owned().await, self.running.acquire().await.ok()?)) };
+        tokio::time::timeout(self.wait, turn).await.ok()?
+    }
+}
+
+pub(crate) fn overloaded(runtime: &Runtime) -> Error {
+    runtime.metrics.limit_reached("search.concurrency_max");
+    Error::overloaded(
+        "the account or the node runs too many searches (search.concurrency_max); retry in a second",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::future::join_all;
+
+    /// Each letter is a search of that account which uses its whole time budget. Returns those that ran.
+    async fn admitted(searches: &str) -> String {
+        let config = Search::default();
+        let limits = SearchLimits::new(&config);
+        let scan = async |letter: char| {
+            let _turn = limits.turn(&AccountId::new(letter.to_string()).unwrap()).await?;
+            tokio::time::sleep(Duration::from_millis(config.time_budget_millis + 10)).await;
+            Some(letter)
+        };
+        join_all(searches.chars().map(scan))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn busy_accounts_keep_no_other_out_and_excess_searches_are_refused() {
+        assert!(admitted("aaaaaabbbbbbc").await.ends_with('c'));
+        assert_eq!(admitted("abcdef").await, "abcd");
     }
 }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct Search {
     /// Maximum requests per minute of one account on one node. Each page is a request. 0 disables the limit.
     pub requests_per_minute: u32,
-    /// Maximum requests that scan at once on a node. Each uses at most half a core. Others wait for up to
-    /// `time_budget_millis`, and then fail.
+    /// Maximum requests that scan at once on a node. Each uses at most half a core, and an account runs one at a time.
+    /// Others wait for up to twice `time_budget_millis` (at most 4 s), and then fail.
     pub concurrency_max: u32,
     /// Time after which a request stops scanning, in milliseconds.
     pub time_budget_millis: u64,

@@ -4,6 +4,7 @@ use super::{RESPONSE_OVERHEAD_BYTES, encoded_bytes};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
 use crate::principal::Principal;
+use crate::search_limits;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -83,7 +84,8 @@ impl Service {
         if !principal.is_administered {
             self.search_limits.count(&self.runtime, viewer)?;
         }
-        let _turn = self.search_limits.turn(&self.runtime).await?;
+        let turn = self.search_limits.turn(viewer).await;
+        let _turn = turn.ok_or_else(|| search_limits::overloaded(&self.runtime))?;
         let budget = Budget {
             deadline: Instant::now() + Duration::from_millis(config.time_budget_millis),
             messages: config.messages_per_request_max,
