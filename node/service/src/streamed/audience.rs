@@ -11,7 +11,7 @@ use tim_core::conversation::{Refusal, Standing};
 use tim_core::id::{AccountId, SessionId, Version};
 use tim_core::presence::SessionEntry;
 use tim_core::time::Moment;
-use tim_node_runtime::clock;
+use tim_node_runtime::{clock, random};
 
 /// An unchanged conversation is checked in full this often, because an external user database can change its rules too.
 const FULL_CHECK_MS: u64 = 5_000;
@@ -85,7 +85,8 @@ pub(super) async fn find(
     accounts.retain(|_| has_pieces);
     let audience = Audience {
         since,
-        due: since.plus_ms(FULL_CHECK_MS),
+        // Spreads the full checks of streams that start together.
+        due: since.plus_ms(FULL_CHECK_MS - random::number() % (FULL_CHECK_MS - FULL_CHECK_MS / 5)),
         version: state.version,
         vouched,
         accounts: accounts.into(),
