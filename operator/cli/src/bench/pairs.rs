@@ -88,6 +88,8 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
 async fn introduce(pair: &Pair, befriending: bool) -> Outcome<()> {
     let deadline = Instant::now() + FRIENDS_MAX;
     let (sender, receiver) = (&pair.sender, &pair.receiver);
+    // Otherwise a probe that the session takes for its backlog holds the conversation back for the first 3 s.
+    receiver.client.request_offline().await.ok();
     loop {
         if befriending {
             // A connection that broke is made again meanwhile.
