@@ -39,8 +39,7 @@ impl Cache {
     pub(super) fn get(&self, cluster: &TimCluster) -> Option<Arc<Snapshot>> {
         let entries = self.entries.lock();
         let entry = entries.get(&ObjectRef::from_obj(cluster))?;
-        let packed = entry.slot.get()?;
-        let snapshot = &packed.rest;
+        let snapshot = &entry.slot.get()?.rest;
         let age_max = if snapshot.has_name_conflict {
             UNWATCHED_AGE_MAX
         } else if snapshot.has_waiting_objects {
@@ -49,7 +48,10 @@ impl Cache {
             AGE_MAX
         };
         let is_current = entry.spec == spec(cluster) && entry.started.elapsed() < age_max;
-        is_current.then(|| packed.unpack())?.map(Arc::new)
+        let slot = is_current.then(|| Arc::clone(&entry.slot))?;
+        // Parsing takes long enough to delay other clusters.
+        drop(entries);
+        slot.get()?.unpack().map(Arc::new)
     }
 
     /// Creates an empty entry. Call it before reading, so that a change during the read invalidates the result.
