@@ -60,9 +60,9 @@ class HttpWriter:
 
 
 class WebSocketWriter:
-    """Command 98. The node answers every piece, and the responses wait in the socket until the end."""
+    """Command 98. With the request ID 0, the node answers a piece only if it fails."""
 
-    APPEND = frame(EXTENSION) + b'{"id":-1,"op":"appendMessage","messageId":%d,"offset":%d,"text":"%s"}'
+    APPEND = frame(EXTENSION) + b'{"id":0,"op":"appendMessage","messageId":%d,"offset":%d,"text":"%s"}'
 
     def __init__(self, session: Session, peer: str) -> None:
         self.session, self.socket = session, session.socket
@@ -80,8 +80,8 @@ Writer = HttpWriter | WebSocketWriter
 
 
 def exchange(writers: list[Writer], readers: list[Session], rate: int, first: int, pieces: int) -> list[int]:
-    """Sends that many pieces per stream, evenly spaced over all streams. Returns their latencies in nanoseconds."""
-    total, interval_ns = pieces * len(writers), 1e9 / (rate * len(writers))
+    """Sends that many pieces per stream, evenly spaced over all streams. Returns the latencies at `readers` in nanoseconds."""
+    total, interval_ns = pieces * len(writers), 1e9 / (rate * max(1, len(writers)))
     descriptors = [writer.socket.fileno() for writer in writers]
     partial = {reader.socket.fileno(): b"" for reader in readers}
     latencies: list[int] = []
@@ -89,7 +89,7 @@ def exchange(writers: list[Writer], readers: list[Session], rate: int, first: in
         for descriptor in partial:
             poll.register(descriptor, select.EPOLLIN)
         sent, start_ns, progress = 0, time.monotonic_ns(), time.monotonic()
-        while len(latencies) < total:
+        while sent < total or len(latencies) < pieces * len(readers):
             began = time.monotonic()
             due = min(total, sent + len(writers), int((time.monotonic_ns() - start_ns) / interval_ns) + 1)
             for number in range(sent, due):
@@ -104,7 +104,7 @@ def exchange(writers: list[Writer], readers: list[Session], rate: int, first: in
                     latencies.append(now_ns - int(due_ns, 16))
                     progress = began
             if began - progress > STALL_SECONDS:
-                sys.exit(f"only {len(latencies)} of {total} pieces arrived")
+                sys.exit(f"only {len(latencies)} of {pieces * len(readers)} pieces arrived")
             if (rest := began + ROUND_SECONDS - time.monotonic()) > 0:
                 time.sleep(rest)
     return sorted(latencies)
@@ -134,14 +134,17 @@ def measure(options: argparse.Namespace, site: Site, pid: int, token: str, kind:
         # The first piece shows that every stream has started.
         exchange(writers, readers, 1, 0, 1)
         rows, cpu, own_cpu = site.database.count("tim_message"), own_cpu_seconds(pid), time.process_time()
-        latencies = exchange(writers, readers, options.rate, 1, pieces)
+        timed = readers[:: options.timed_every]
+        latencies = exchange(writers, timed, options.rate, 1, pieces)
         cpu, own_cpu = own_cpu_seconds(pid) - cpu, time.process_time() - own_cpu
+        # The other readers' pieces have waited in their sockets.
+        exchange([], [reader for reader in readers if reader not in timed], 1, 1, pieces)
         for writer, reader in zip(writers, readers, strict=True):
             writer.finish()
             if len(reader.receive(MESSAGE)["dataString"]) != (1 + pieces) * PIECE_BYTES:
                 sys.exit("a stored message lacks pieces")
-    title, total = f"{count:,} streams of {options.rate} pieces/s, {kind}", len(latencies)
-    result = " / ".join(f"{latencies[math.ceil(share * total) - 1] / 1e6:.1f}" for share in (0.5, 0.99, 1))
+    title, total = f"{count:,} streams of {options.rate} pieces/s, {kind}", count * pieces
+    result = " / ".join(f"{latencies[math.ceil(share * len(latencies)) - 1] / 1e6:.1f}" for share in (0.5, 0.99, 1))
     row(f"{title}: piece latency p50 / p99 / max, ms", result, "p99 < 50")
     row(
         f"{title}: CPU per piece of node / load generator, µs", f"{1e6 * cpu / total:.0f} / {1e6 * own_cpu / total:.0f}"
