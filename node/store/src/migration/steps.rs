@@ -33,6 +33,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0006_messenger"),
     step!("m0007_privacy"),
     step!("m0008_federation"),
+    step!("m0009_mailboxes_and_quotas"),
 ];
 
 impl Step {

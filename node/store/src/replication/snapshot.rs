@@ -262,10 +262,13 @@ mod tests {
                 "tim_host",
                 "tim_hosting_task",
                 "tim_logged_record",
+                "tim_mailbox",
+                "tim_mailbox_entry",
                 "tim_outbox",
                 "tim_owed",
                 "tim_peer",
                 "tim_push",
+                "tim_remote_usage",
                 "tim_signed_event",
                 "tim_token"
             ]

@@ -633,11 +633,11 @@ pub(crate) static HOSTING_TASK: Table = Table {
     }],
 };
 
-/// Set in `relations` once a conversation has a row in [`SIGNED_EVENT`]. Retention skips such a conversation.
+/// Set in `relations` once a conversation has a row in [`SIGNED_EVENT`].
 pub(crate) const SIGNED: i16 = 0x800;
 
 /// The events of conversations between addresses, as they are relayed. `message` is shared by the events that are erased together.
-/// `erased` is 1 once `body` holds the proof of erasure.
+/// `erased` is 1 once `body` holds a proof of erasure, or the content has expired.
 pub(crate) static SIGNED_EVENT: Table = Table {
     name: "tim_signed_event",
     code: 80,
@@ -677,6 +677,56 @@ pub(crate) static LOGGED_RECORD: Table = Table {
     unique: &[],
 };
 
+/// Mailboxes: their write keys, and the extent of their logs.
+pub(crate) static MAILBOX: Table = Table {
+    name: "tim_mailbox",
+    code: 90,
+    columns: &[
+        column("slot", Kind::Int),
+        column("mailbox", Kind::Key),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// The entries of mailboxes, numbered per data centre of `origin`.
+pub(crate) static MAILBOX_ENTRY: Table = Table {
+    name: "tim_mailbox_entry",
+    code: 91,
+    columns: &[
+        column("slot", Kind::Int),
+        column("mailbox", Kind::Key),
+        column("origin", Kind::Small),
+        column("seq", Kind::Big),
+        column("size", Kind::Int),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 4,
+    layout: Layout::AsWritten,
+    unique: &[],
+};
+
+/// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the payer.
+pub(crate) static REMOTE_USAGE: Table = Table {
+    name: "tim_remote_usage",
+    code: 92,
+    columns: &[
+        column("slot", Kind::Int),
+        column("subject", Kind::Key),
+        column("item", Kind::Key),
+        column("bytes", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
 /// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -693,7 +743,7 @@ pub(crate) static CHANGE: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 27] = [
+pub(crate) static MOVING: [&Table; 30] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -721,6 +771,9 @@ pub(crate) static MOVING: [&Table; 27] = [
     &HOST,
     &PEER,
     &HOSTING_TASK,
+    &MAILBOX,
+    &MAILBOX_ENTRY,
+    &REMOTE_USAGE,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

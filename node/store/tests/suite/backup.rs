@@ -6,14 +6,18 @@ use std::time::Duration;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Epoch};
+use tim_core::mailbox::MailboxId;
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{Done, Step};
+use tim_federation::{Address, ClusterId, Payer};
 use tim_store::backup::{Batch, Cell, Checksums, Restore, Settings, Writer};
+use tim_store::replication::RemoteRecord;
 use tim_store::rotation::{KeyState, RotationStep};
 use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
 use tokio::time::{sleep, timeout};
 
 use crate::database::PgBouncer;
+use crate::mailbox;
 use crate::repartition::{HALF, Split, check_filled, fill, pairs};
 use crate::support::{
     CLUSTER, EPOCH, Engine, Fresh, KEY, Raw, database_name, on_every_engine, whole, within_limit,
@@ -142,12 +146,32 @@ async fn tokens(count: usize) -> (Vec<Batch>, Settings) {
     dump(&store).await
 }
 
+/// Stores mailboxes with entries, and the usage of another cluster.
+async fn fill_schema_9(store: &Store) {
+    let database = store.database(&database_name("d0")).unwrap();
+    for seed in 0..8 {
+        let (id, operations) = (MailboxId([seed; 32]), [mailbox::INVITATION, mailbox::accept(2)]);
+        let changed = mailbox::change((&database, EPOCH), id, mailbox::CONTEXT.today, operations);
+        changed.await.unwrap();
+        let address = Address([seed; 32]);
+        let (records, payer) = (
+            [RemoteRecord::Profile(address)],
+            Payer::account(ClusterId([1; 32]), address),
+        );
+        database.set_charges(EPOCH, &records, payer, 1).await.unwrap();
+    }
+}
+
 /// Backs up in each stage of a split, when both databases hold rows of the moving range.
 async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
     let split = Split::new(source, source).await;
     let (store, pairs) = (split.node().await, pairs(8));
     fill(&store, &pairs).await;
+    fill_schema_9(&store).await;
     let before = dump(&store).await;
+    for table in 90..=92 {
+        assert!(before.0.iter().any(|batch| batch.table == table), "{table}");
+    }
     split.copied(&store).await;
     assert_eq!(rows(&dump(&store).await.0), rows(&before.0));
     split.step(&store, Step::Close { attempt: 1 }).await;

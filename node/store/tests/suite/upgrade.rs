@@ -7,8 +7,12 @@
 mod account_keys;
 #[path = "upgrade/federation.rs"]
 mod federation;
+#[path = "upgrade/level_3.rs"]
+mod level_3;
 #[path = "upgrade/levels.rs"]
 mod levels;
+#[path = "upgrade/mailbox.rs"]
+mod mailbox;
 #[path = "upgrade/messenger.rs"]
 mod messenger;
 #[path = "upgrade/privacy.rs"]
@@ -173,7 +177,7 @@ async fn every_older_database_is_taken_over(engine: Engine) {
 }
 
 /// Every table that may hold rows, the record of the migrations aside.
-const TABLES: [&str; 32] = [
+const TABLES: [&str; 35] = [
     "binding",
     "bootstrap",
     "fence",
@@ -206,6 +210,9 @@ const TABLES: [&str; 32] = [
     "hosting_task",
     "signed_event",
     "logged_record",
+    "mailbox",
+    "mailbox_entry",
+    "remote_usage",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
@@ -387,10 +394,10 @@ async fn fill_a_database_of_each_new_schema() {
     for schema in (1..=steps.len()).filter(|schema| !filled(*schema).exists()) {
         let steps = &steps[..schema];
         let fresh = Fresh::new(Engine::Sqlite).await;
-        fill(&announcing(&fresh, true).await, schema).await;
         if schema >= SCHEMA_OF_REPLICATION {
             replicated::fill(&fresh).await;
         }
+        fill(&announcing(&fresh, true).await, schema).await;
         if schema >= SCHEMA_OF_MESSENGER {
             messenger::fill(&fresh).await;
         }

@@ -36,6 +36,7 @@ fn peer() -> Peer {
     Peer {
         record: Some(Signed::verify(NETWORK, &record.sign(NETWORK, &key(OTHER))).unwrap()),
         is_known: true,
+        key: None,
     }
 }
 

@@ -36,6 +36,10 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         let database = fresh.node().await;
         assert_eq!(database.stored_level(), Some(StoredLevel::at(level)));
         is_as_filled(&database, schema).await;
+        if level >= FeatureLevel(3) {
+            level_3::is_as_filled(&fresh).await;
+            mailbox::is_as_filled(&database).await;
+        }
         let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
         assert!(events.iter().all(|event| event.happened.is_some()));
     }
@@ -50,6 +54,8 @@ async fn fill_a_database_of_each_new_level() {
         let database = announcing(&fresh, true).await;
         let raised = database.replace_level(StoredLevel::at(FeatureLevel::BASE), StoredLevel::at(level));
         assert!(raised.await.unwrap());
+        level_3::fill(&fresh).await;
+        mailbox::fill(&database).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {

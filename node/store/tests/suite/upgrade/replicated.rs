@@ -21,7 +21,7 @@ fn cursor() -> CursorId {
     }
 }
 
-/// Leaves a direct conversation with a floor, a room, and rows of each owed kind.
+/// Leaves a direct conversation with a floor, a room, and rows of each owed kind. Call it first, because it applies retention.
 pub(super) async fn fill(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[2]);
     let (base, level) = (
@@ -47,7 +47,7 @@ pub(super) async fn fill(fresh: &Fresh) {
     site.confirm(&cursor(), 3).await;
     site.settle(2, pair.id, 1, 1).await;
     let direct = Keep {
-        entries_max: Some(4),
+        entries_max: Some(1),
         ..Keep::default()
     };
     let retention = Retention {
