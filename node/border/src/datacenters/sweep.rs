@@ -176,9 +176,10 @@ impl<'a> Pass<'a> {
         self.sweep.step() == Step::Done
     }
 
-    fn peer_compares_registers(&self) -> bool {
+    fn peer_compares(&self, kind: Kind) -> bool {
         let level = self.data_centers.feature_level(self.peer.number);
-        level.is_some_and(|level| level.enables(Feature::Convergence))
+        !matches!(kind, Kind::Registers | Kind::Cursors)
+            || level.is_some_and(|level| level.enables(Feature::Convergence))
     }
 
     /// Takes one step and pauses. Returns whether the pass made progress.
@@ -211,7 +212,7 @@ impl<'a> Pass<'a> {
     async fn step(&mut self, pace: Duration) -> Result<Duration, Report> {
         let peer = [attribute(&names::BORDER_PEER, self.peer.name.clone())];
         let pause = match self.sweep.step() {
-            Step::Compare(range) if range.kind == Kind::Registers && !self.peer_compares_registers() => {
+            Step::Compare(range) if !self.peer_compares(range.kind) => {
                 self.sweep.compared(range.until, Vec::new());
                 Duration::ZERO
             }

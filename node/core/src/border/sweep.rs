@@ -44,6 +44,9 @@ pub enum Kind {
     /// The registers of conversations and their members, which can differ after lost commits although the heads are equal.
     /// They are never owed: the side that runs the pass sends its own, if the peer has its heads.
     Registers,
+    /// Delivery cursors. A pass marks their differences but does not wait for them to arrive. They can differ for as long as a
+    /// device has confirmed only one of two concurrent runs of events.
+    Cursors,
 }
 
 /// The items of one kind in the slots `[from, until)`.
@@ -174,7 +177,8 @@ impl Sweep {
             Kind::Lists => (Kind::Conversations, Slot(0)),
             Kind::Conversations => (Kind::MemberStates, Slot(0)),
             Kind::MemberStates => (Kind::Registers, Slot(0)),
-            Kind::Registers => return,
+            Kind::Registers => (Kind::Cursors, Slot(0)),
+            Kind::Cursors => return,
         };
     }
 }

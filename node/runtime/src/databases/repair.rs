@@ -5,7 +5,8 @@ use tim_catalogue::Report;
 use tim_core::border::sweep::{Digest, Kind, Range};
 use tim_core::id::Slot;
 use tim_store::Removal;
-use tim_store::replication::digest::DigestPage;
+use tim_store::replication::Subject;
+use tim_store::replication::digest::{DigestPage, KeyedCursor};
 use tim_store::replication::snapshot::{Checkpoint, CopyToken, Page, Position};
 
 impl Databases {
@@ -69,6 +70,18 @@ impl Databases {
             database
                 .digests(epoch, range.kind, (range.from, range.until), limit)
                 .await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::cursor_subjects`].
+    #[crate::boxed]
+    pub async fn cursor_subjects(&self, cursors: &[KeyedCursor]) -> Result<Vec<Subject>, Report> {
+        let Some(first) = cursors.first() else {
+            return Ok(Vec::new());
+        };
+        self.at(&first.conversation().0, false, |database, epoch| async move {
+            database.cursor_subjects(epoch, cursors).await
         })
         .await
     }

@@ -1,5 +1,7 @@
 //! The digests that the sweep compares, one page of a slot range at a time.
 
+mod cursors;
+
 use std::collections::HashMap;
 
 use tim_core::border::sweep::{Digest, Kind};
@@ -14,10 +16,12 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::SlotRange;
 use crate::roster;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table};
+use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
+
+pub use cursors::KeyedCursor;
 
 /// The digests in a prefix of a slot range.
 #[derive(Debug, Clone)]
@@ -26,9 +30,10 @@ pub struct DigestPage {
     pub digests: Vec<Digest>,
     /// The first slot after the prefix.
     pub until: Slot,
-    /// The rows of room members that were read for the digests.
+    /// The rows of room members and cursors that were read and have no digest of their own.
     pub n_members: usize,
     subjects: HashMap<RowKey, Subject>,
+    cursors: HashMap<RowKey, KeyedCursor>,
 }
 
 impl DigestPage {
@@ -43,6 +48,13 @@ impl DigestPage {
     pub fn subjects(&self, digests: &[Digest]) -> Vec<Subject> {
         let subject = |digest: &Digest| self.subjects.get(&digest.key).cloned();
         digests.iter().filter_map(subject).collect()
+    }
+
+    /// Returns the cursors behind some of this page's digests, for [`Database::cursor_subjects`].
+    #[must_use]
+    pub fn cursors(&self, digests: &[Digest]) -> Vec<KeyedCursor> {
+        let cursor = |digest: &Digest| self.cursors.get(&digest.key).copied();
+        digests.iter().filter_map(cursor).collect()
     }
 }
 
@@ -61,7 +73,7 @@ impl Database {
         let table = match kind {
             Kind::Accounts => &ACCOUNT,
             Kind::Lists => &ACCOUNT_CONVERSATION,
-            Kind::Conversations | Kind::Registers => &REPLICA,
+            Kind::Conversations | Kind::Registers | Kind::Cursors => &REPLICA,
             Kind::MemberStates => &MEMBER_STATE,
         };
         self.transact(Access::Read, &move |mut transaction| {
@@ -70,6 +82,8 @@ impl Database {
                 let mut range = transaction.first_slots(table, range, limit).await?;
                 if kind == Kind::Registers {
                     range = transaction.first_slots(&ROOM_MEMBER, range, limit).await?;
+                } else if kind == Kind::Cursors {
+                    range = transaction.first_slots(&MEMBER, range, limit).await?;
                 }
                 let page = transaction.digests(kind, range).await?;
                 Ok((transaction, page))
@@ -144,7 +158,7 @@ impl Transaction {
     }
 
     /// Shortens a range to the slots of its first `limit` rows, but not below one slot.
-    async fn first_slots(
+    pub(super) async fn first_slots(
         &self,
         table: &'static Table,
         range: SlotRange,
@@ -175,6 +189,7 @@ impl Transaction {
             until: range.until,
             n_members: 0,
             subjects: HashMap::new(),
+            cursors: HashMap::new(),
         };
         match kind {
             Kind::Accounts => self.add_accounts(&mut page, range).await?,
@@ -182,6 +197,7 @@ impl Transaction {
             Kind::Conversations => self.add_conversations(&mut page, range).await?,
             Kind::MemberStates => self.add_member_states(&mut page, range).await?,
             Kind::Registers => self.add_registers(&mut page, range).await?,
+            Kind::Cursors => Box::pin(self.add_cursors(&mut page, range)).await?,
         }
         Ok(page)
     }

@@ -11,11 +11,13 @@ pub(crate) mod site;
 
 use bytes::Bytes;
 use tim_core::border::shipping::{LogRange, Page};
+use tim_core::border::sweep::{Kind, unmatched};
 use tim_core::conversation::{
     ConversationOutcome, EntryKind, FenceRefusal, Operation, RoomOperation, Standing, Submission,
 };
-use tim_core::id::{DeviceClass, Mid, Seq};
-use tim_store::replication::{CursorId, OwedKind, Topology};
+use tim_core::id::{DeviceClass, Mid, Seq, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_store::replication::{CursorId, OwedKind, Subject, Topology};
 use tim_store::{Happened, HistoryQuery, Recipient, StandingQuery};
 
 use crate::room::Room;
@@ -27,6 +29,7 @@ on_every_engine!(
     twin_is_listed_once_and_either_mid_revokes_it,
     concurrent_room_changes_converge,
     cursor_passes_only_confirmed_entries,
+    cursor_digests_differ_until_the_cursors_are_shipped,
     replicated_conversation_is_never_written_without_events,
     log_reads_are_limited_and_isolate_damage,
     events_after_a_damaged_one_are_replicated,
@@ -281,6 +284,55 @@ async fn concurrent_room_changes_converge(engine: Engine) {
     }
 }
 
+async fn cursor_digests_differ_until_the_cursors_are_shipped(engine: Engine) {
+    let two = Two::new(engine, &[], &[]).await;
+    let (Two { east, west, pair, .. }, room) = (&two, Room::named("room"));
+    east.send(room.submission(&pair.one, &pair.one, RoomOperation::Create, room.creation()))
+        .await;
+    // The two logs have different orders.
+    east.send(pair.message(b"east")).await;
+    west.send(pair.message(b"west")).await;
+    two.exchange().await;
+    let cursors = [
+        (pair.id, &pair.one),
+        (pair.id, &pair.other),
+        (room.conversation, &pair.one),
+    ];
+    let cursors = cursors.map(|(conversation, account)| CursorId {
+        conversation,
+        account: account.clone(),
+        class: DeviceClass(1),
+    });
+    for (cursor, seq) in cursors.iter().zip([4, 4, 1]) {
+        east.confirm(cursor, seq).await;
+    }
+    west.confirm(&cursors[0], 3).await;
+    let differing = async || {
+        let all = (Slot(0), Slot(SLOT_COUNT));
+        let own = east
+            .database
+            .digests(EPOCH, Kind::Cursors, all, 100)
+            .await
+            .unwrap();
+        let theirs = west
+            .database
+            .digests(EPOCH, Kind::Cursors, all, 100)
+            .await
+            .unwrap();
+        let keyed = own.cursors(&unmatched(&own.digests, &theirs.digests));
+        east.database.cursor_subjects(EPOCH, &keyed).await.unwrap()
+    };
+    let subjects = differing().await;
+    assert!(
+        cursors
+            .into_iter()
+            .all(|cursor| subjects.contains(&Subject::Cursor(cursor))),
+        "{subjects:?}"
+    );
+    assert_eq!(east.ship_cursors(west).await, 0);
+    assert_eq!(differing().await, []);
+}
+
 async fn cursor_passes_only_confirmed_entries(engine: Engine) {
     let two = Two::new(engine, &["old"], &[3]).await;
     let Two { east, west, pair, .. } = &two;
@@ -467,13 +519,8 @@ async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
 
     // The block was in a damaged record, so it arrives through the sweep.
     let digests = async |site: &Site| {
-        let all = (
-            tim_core::id::Slot(0),
-            tim_core::id::Slot(tim_core::placement::SLOT_COUNT),
-        );
-        let page = site
-            .database
-            .digests(EPOCH, tim_core::border::sweep::Kind::Registers, all, 100);
+        let all = (Slot(0), Slot(SLOT_COUNT));
+        let page = site.database.digests(EPOCH, Kind::Registers, all, 100);
         page.await.unwrap().digests
     };
     assert_ne!(digests(east).await, digests(west).await);

@@ -340,6 +340,31 @@ async fn backup_is_restored(engine: Option<Kind>) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn full_sweep_returns_cursors_to_a_restored_data_center() {
+    let mut deployment = Deployment::start(&[1, 1]).await;
+    let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
+    deployment.in_sync().await;
+    let backup = deployment.backup(WEST);
+    // The accounts of a cursor are found as the sender and as the recipient of the newest event.
+    send(&mut deployment[EAST].login(0, "bob").await, &alice, "question").await;
+    send(&mut deployment[EAST].login(0, "alice").await, &bob, "answer").await;
+    for name in ["alice", "bob"] {
+        deployment[EAST].nothing_waits(name).await;
+    }
+    deployment[EAST].advance(Duration::from_secs(3)).await;
+    deployment.in_sync().await;
+
+    deployment.restore(WEST, &backup);
+    deployment.run(WEST).await;
+    deployment[WEST].advance(Duration::from_secs(20)).await;
+    for (name, peer) in [("alice", &bob), ("bob", &alice)] {
+        let mut session = deployment[WEST].login(0, name).await;
+        assert_eq!(texts(session.offline().await), [], "{name}");
+        assert_eq!(history(&mut session, DIRECT, peer).await.len(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn restored_sqlite_is_refilled() {
     backup_is_restored(None).await;
 }

@@ -67,10 +67,13 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
         (found.n_differences, found.n_items) = (n_differences, found.n_items + n_parts);
         return Ok(found);
     }
-    found.of_peer = unmatched(&theirs, &page.digests);
     found.n_items = found.n_items.max(theirs.len());
     let n_marked = mark_unmatched(runtime, peer.number, &page, &theirs).await?;
-    found.n_differences = n_marked.max(found.of_peer.len()) as u64;
+    // Cursors can differ without a fault.
+    if range.kind != Kind::Cursors {
+        found.of_peer = unmatched(&theirs, &page.digests);
+        found.n_differences = n_marked.max(found.of_peer.len()) as u64;
+    }
     Ok(found)
 }
 
@@ -104,7 +107,11 @@ pub(super) async fn mark_unmatched(
     page: &DigestPage,
     theirs: &[Digest],
 ) -> Result<usize, Report> {
-    let subjects = page.subjects(&unmatched(&page.digests, theirs));
+    let differing = unmatched(&page.digests, theirs);
+    let mut subjects = page.subjects(&differing);
+    for cursors in page.cursors(&differing).chunks(MARK_BATCH) {
+        subjects.extend(runtime.databases.cursor_subjects(cursors).await?);
+    }
     // A page lies within one partition. Marks that a cutover drops are set again by the next comparison.
     let map = runtime.databases.map();
     let database = &map.range_of(Slot(page.until.0.saturating_sub(1))).database;

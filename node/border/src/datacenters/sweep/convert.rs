@@ -13,6 +13,7 @@ pub(super) fn range_to_proto(range: Range, until: Slot) -> SweepRange {
         Kind::Conversations => SweepKind::Conversations,
         Kind::MemberStates => SweepKind::MemberStates,
         Kind::Registers => SweepKind::Registers,
+        Kind::Cursors => SweepKind::Cursors,
     };
     SweepRange {
         kind: kind.into(),
@@ -30,6 +31,7 @@ pub(super) fn range(range: SweepRange) -> Option<Range> {
         SweepKind::Conversations => Kind::Conversations,
         SweepKind::MemberStates => Kind::MemberStates,
         SweepKind::Registers => Kind::Registers,
+        SweepKind::Cursors => Kind::Cursors,
     };
     let (from, until) = (Slot(range.from_slot), Slot(range.until_slot));
     (from < until && until.0 <= SLOT_COUNT).then_some(Range { kind, from, until })

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
-use crate::conversation::{Baseline, EventRef, MemberState};
-use crate::id::Slot;
+use crate::conversation::{Baseline, CursorPosition, EventRef, MemberState};
+use crate::id::{DeviceClass, Slot};
 
 const BUCKET_COUNT: usize = u64::BITS as usize;
 
-/// The state of one account, list entry, conversation or member state.
+/// The state of one account, list entry, conversation, member state or cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
     /// Its slot.
@@ -53,6 +53,27 @@ impl Digest {
             slot,
             key,
             hash: xxh3_64_with_seed(&state.encode(), 0),
+            versions: Vec::new(),
+        }
+    }
+
+    /// Returns the digest of a device class's cursor, given the keyed IDs of its conversation and account.
+    #[must_use]
+    pub fn of_cursor(
+        slot: Slot,
+        (conversation, account, class): (&[u8; 16], &[u8; 16], DeviceClass),
+        position: &CursorPosition,
+    ) -> Self {
+        let ids = [*conversation, *account];
+        let key = xxh3_128_with_seed(ids.as_flattened(), class.0.cast_unsigned().into()).to_be_bytes();
+        let hash = match position {
+            CursorPosition::Seq(seq) => seq.0,
+            CursorPosition::Heads(heads) => Self::of_conversation(slot, key, heads).hash,
+        };
+        Self {
+            slot,
+            key,
+            hash,
             versions: Vec::new(),
         }
     }

@@ -47,6 +47,7 @@ fn marking_pass_visits_every_kind_and_never_waits() {
         Kind::Conversations,
         Kind::MemberStates,
         Kind::Registers,
+        Kind::Cursors,
     ] {
         assert_eq!(sweep.step(), compare(kind, 0, SLOT_COUNT));
         sweep.compared(Slot(10), vec![digest(3, 1)]);
@@ -68,8 +69,9 @@ fn pass_is_clean_only_after_the_differences_have_arrived() {
     sweep.arrived(1);
     assert_eq!(sweep.step(), Step::Await(Kind::Conversations, &found[1..]));
     sweep.arrived(1);
-    sweep.compared(END, Vec::new());
-    sweep.compared(END, Vec::new());
+    for _ in [Kind::MemberStates, Kind::Registers, Kind::Cursors] {
+        sweep.compared(END, Vec::new());
+    }
     assert_eq!(sweep.step(), Step::Done);
 }
 

@@ -1,0 +1,174 @@
+//! The digests of delivery cursors. Their rows hold only keyed IDs, so accounts are looked up only for those that differ.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tim_core::border::sweep::Digest;
+use tim_core::conversation::CursorPosition;
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
+
+use super::DigestPage;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::repartition::rows::SlotRange;
+use crate::replication::rows::{BY_SEQ, RECORD_COLUMNS, signed};
+use crate::replication::{CursorId, Subject};
+use crate::schema::{EVENT, MEMBER, REPLICA, ROOM_MEMBER};
+use crate::statement::{KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// A cursor whose account is known only by its key.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyedCursor {
+    conversation: ConversationId,
+    account: RowKey,
+    class: DeviceClass,
+}
+
+impl KeyedCursor {
+    /// Returns its conversation.
+    #[must_use]
+    pub fn conversation(&self) -> &ConversationId {
+        &self.conversation
+    }
+}
+
+impl Database {
+    /// Returns what to mark as owed for cursors of one partition. Omits those whose account has left no other trace.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn cursor_subjects(
+        &self,
+        epoch: Epoch,
+        cursors: &[KeyedCursor],
+    ) -> Result<Vec<Subject>, StoreError> {
+        let slots = &Vec::from_iter(cursors.iter().map(|cursor| self.key_of(&cursor.conversation).0));
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_all(slots, epoch, Access::Read).await?;
+                let mut subjects = Vec::new();
+                for cursor in cursors {
+                    let account = Box::pin(transaction.account_of(cursor)).await?;
+                    subjects.extend(account.map(|account| {
+                        Subject::Cursor(CursorId {
+                            conversation: cursor.conversation,
+                            account,
+                            class: cursor.class,
+                        })
+                    }));
+                }
+                Ok((transaction, subjects))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Adds the cursors of the conversations that have events.
+    pub(super) async fn add_cursors(
+        &self,
+        page: &mut DigestPage,
+        range: SlotRange,
+    ) -> Result<(), StoreError> {
+        let error = |error| self.database.error(error);
+        let mut logs = HashMap::new();
+        let text = "SELECT conversation, sealed, version FROM tim_replica WHERE slot >= ? AND slot < ?";
+        for row in self
+            .rows(summary("SELECT", REPLICA.name), text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 0).map_err(error)?;
+            let stored = self.database.replica_at(&key, &row, 1)?;
+            logs.insert(key, (stored.conversation, stored.replica.base));
+        }
+        let (mut cursors, mut places) = (Vec::new(), BTreeSet::new());
+        let text = "SELECT slot, conversation, account, class, position FROM tim_member \
+                    WHERE slot >= ? AND slot < ? ORDER BY slot";
+        for row in self
+            .rows(summary("SELECT", MEMBER.name), text, range.values())
+            .await?
+        {
+            page.n_members += 1;
+            let (slot, key) = (self.slot_in(&row)?, read::key(&row, 1).map_err(error)?);
+            let Some(&(conversation, base)) = logs.get(&key) else {
+                continue;
+            };
+            let cursor = KeyedCursor {
+                conversation,
+                account: read::key(&row, 2).map_err(error)?,
+                class: DeviceClass(row.try_get_by_index::<i16>(3).map_err(error)? as i8),
+            };
+            let seq = Seq(read::number(&row, 4).map_err(error)?);
+            places.extend((seq > base).then_some((slot, key, seq)));
+            cursors.push((cursor, (slot, key, seq), base));
+        }
+        page.n_members -= cursors.len();
+        let (places, mut keys) = (Vec::from_iter(places), KeyRows::new());
+        for (index, (slot, key, seq)) in places.iter().enumerate() {
+            let row = keys.row().number(index as i64).number(i64::from(slot.0));
+            row.bytes(key).number(signed(seq.0));
+        }
+        let query = Query::over(keys, summary("SELECT", EVENT.name), || {
+            format!(
+                "SELECT k.place, {RECORD_COLUMNS} FROM {keys} {join} tim_event e \
+                 ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq",
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+            )
+        });
+        let mut heads = HashMap::new();
+        for row in self.rows_found(query).await? {
+            let place = places[self.database.index_of(&row)?];
+            let record = self.database.event_record(&place.1, &row, 1);
+            heads.extend(record.ok().map(|record| (place, record.heads)));
+        }
+        for (cursor, place @ (slot, key, seq), base) in cursors {
+            // As on the link, a position without an event falls back to one that is certainly confirmed.
+            let position = heads.get(&place).cloned();
+            let position = position.map_or(CursorPosition::Seq(seq.min(base)), CursorPosition::Heads);
+            let digest = Digest::of_cursor(slot, (&key, &cursor.account, cursor.class), &position);
+            page.cursors.insert(digest.key, cursor);
+            page.digests.push(digest);
+        }
+        Ok(())
+    }
+
+    /// Looks among the room's members, or the parties of the newest event.
+    async fn account_of(&self, cursor: &KeyedCursor) -> Result<Option<AccountId>, StoreError> {
+        let (database, id) = (&self.database, &cursor.conversation);
+        let key = database.keys().conversation(id);
+        let text = "SELECT standing, sealed FROM tim_room_member WHERE slot = ? AND conversation = ? AND account = ?";
+        let mut values = self.conversation_key(id);
+        values.push(cursor.account.to_vec().into());
+        let rows = self
+            .rows(summary("SELECT", ROOM_MEMBER.name), text, values)
+            .await?;
+        if let Some(row) = rows.first() {
+            let member = database.member(&key, &cursor.account, row, 0);
+            return Ok(member.ok().map(|member| member.account));
+        }
+        let text = format!(
+            "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? ORDER BY e.seq DESC LIMIT 1"
+        );
+        let rows = self
+            .rows(summary("SELECT", EVENT.name), &text, self.conversation_key(id))
+            .await?;
+        let Some(record) = rows
+            .first()
+            .and_then(|row| database.event_record(&key, row, 0).ok())
+        else {
+            return Ok(None);
+        };
+        let is_wanted = |account: &AccountId| database.keys().account(account) == cursor.account;
+        if is_wanted(&record.peer) {
+            return Ok(Some(record.peer));
+        }
+        let entry = self.entry_at(id, record.seq).await?;
+        Ok(entry.map(|entry| entry.sender).filter(is_wanted))
+    }
+}
