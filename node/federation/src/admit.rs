@@ -236,7 +236,7 @@ fn has_body_or_proof(event: &Event, context: &impl Context) -> bool {
 fn accepted(event: &Event, notifies: bool) -> Submission {
     let header = &event.header;
     let (kind, body) = match &event.transfer.body {
-        Body::Erased(_) => (EntryKind::Tombstone, Bytes::new()),
+        Body::Erased(_) | Body::Expired(_) => (EntryKind::Tombstone, Bytes::new()),
         Body::Present(body) if notifies => (header.kind, body.clone()),
         Body::Present(body) => (EntryKind::Unannounced, body.clone()),
     };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tim_core::conversation::{
-    ConversationBatch, ConversationState, Decision, EventRef, Found, Judge, Proposal, Refusal, RoomMember,
-    Submission, Unsolicited, Verdict, decide_with,
+    ConversationBatch, ConversationState, Decision, EntryKind, EventRef, Found, Judge, Proposal, Refusal,
+    RoomMember, Submission, Unsolicited, Verdict, decide_with,
 };
 use tim_core::id::{MessageKey, Mid, Seq};
 
@@ -57,6 +57,8 @@ impl Logged {
 pub struct Additions {
     /// The new events as they are relayed, in order.
     pub events: Vec<(MessageKey, MessageGroup, Transfer)>,
+    /// For each received event, the cluster that delivered it and the number of heads that are stored with it.
+    pub deliveries: BTreeMap<MessageKey, (ClusterId, usize)>,
     /// The changed [`Context::logged_record`]s.
     pub records: BTreeMap<Address, Signed<HostRecord>>,
     /// The groups whose bodies, including those in `events`, are replaced with a proof.
@@ -204,7 +206,9 @@ impl Commit<'_> {
         let view = self.view(judge, &event, newest.clone(), Some(received));
         let admission = self.rules.admit(&event, received.peer, &view, self.now_ns);
         let mut admitted = match admission.map_err(refusal)? {
-            Admission::Duplicate if received.erasure.is_some() => return Err(Refusal::AlreadyReplicated),
+            Admission::Duplicate if !matches!(event.transfer.body, Body::Present(_)) => {
+                return Err(Refusal::AlreadyReplicated);
+            }
             // The merge returns the stored entry, so that it is delivered even if the home that stored it has crashed.
             Admission::Duplicate => return Ok(judge.merge_signed(submission)),
             Admission::Deferred => return Err(Refusal::Deferred),
@@ -226,6 +230,14 @@ impl Commit<'_> {
         }
         let verdict = admitted.merge(judge);
         judge.set_unsolicited(count);
+        let heads = judge
+            .state()
+            .replica
+            .as_ref()
+            .map_or(0, |replica| replica.heads.len());
+        self.additions
+            .deliveries
+            .insert(event.id.id, (received.peer, heads));
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
     }
@@ -234,8 +246,12 @@ impl Commit<'_> {
         let has_body = Header::from_stored(&received.header)?
             .class()
             .is_some_and(Class::has_body);
+        let kind = submission.event().map(|(_, header)| header.kind);
         let body = match &received.erasure {
             Some(erasure) => Body::Erased(erasure.clone()),
+            None if kind == Some(EntryKind::Tombstone) => {
+                Body::Expired(Some(submission.body.clone()).filter(|target| !target.is_empty()))
+            }
             None if has_body => Body::Present(submission.body.clone()),
             None => Body::Present(Bytes::new()),
         };

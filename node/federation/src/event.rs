@@ -363,6 +363,8 @@ pub enum Body {
     Present(Bytes),
     /// The event is an erased message, or an edit of one or a reaction to one.
     Erased(Erasure),
+    /// Retention has deleted it. An edit or a reaction holds the signed header of its message. Version 0.2.0 refuses it.
+    Expired(Option<Bytes>),
 }
 
 /// Proof that a message was erased. It is self-contained, because the erasing event can only be merged after the message.

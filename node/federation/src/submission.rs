@@ -36,7 +36,7 @@ pub(crate) enum Federated {
     Received(Received),
 }
 
-/// A verified event without its body, which is the submission's.
+/// A verified event without its body, which is the submission's. A tombstone without a proof is a [`Body::Expired`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Received {
     pub(crate) header: Bytes,
@@ -161,6 +161,7 @@ impl Event {
         let (kind, body, erasure) = match &self.transfer.body {
             Body::Present(body) => (self.header.kind, body.clone(), None),
             Body::Erased(erasure) => (EntryKind::Tombstone, Bytes::new(), Some(erasure.clone())),
+            Body::Expired(target) => (EntryKind::Tombstone, target.clone().unwrap_or_default(), None),
         };
         let records = arrival.records.iter();
         let received = Received {

@@ -172,7 +172,7 @@ impl Database {
         .await
     }
 
-    fn key_of(&self, conversation: &ConversationId) -> Key {
+    pub(crate) fn key_of(&self, conversation: &ConversationId) -> Key {
         (
             placement::slot(&conversation.0),
             self.keys().conversation(conversation),

@@ -15,11 +15,13 @@ mod baseline;
 mod cursors;
 mod damaged;
 pub mod digest;
+mod expiry;
 mod log;
 pub(crate) mod owed;
 pub(crate) mod rows;
-mod signed;
+pub(crate) mod signed;
 pub mod snapshot;
+pub(crate) mod usage;
 
 pub use crate::sql::topology::Topology;
 pub use baseline::{BaselineCursor, BaselinePage, RegisterPage};
@@ -29,3 +31,4 @@ pub use owed::{
     Subject,
 };
 pub use signed::SignedLog;
+pub use usage::{RemoteRecord, UsagePage};

@@ -6,7 +6,7 @@
 //!
 //! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
 //!
-//! Conversations between addresses are skipped, because a new host must be able to copy the whole log.
+//! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another cluster.
 //!
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
 //!
@@ -14,8 +14,10 @@
 
 use sea_orm::QueryResult;
 use tim_core::conversation::EntryKind;
+use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
+use tim_federation::OWED_FOR_NS;
 
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -93,6 +95,7 @@ struct Candidate {
     keep: Keep,
     is_direct: bool,
     is_replicated: bool,
+    is_signed: bool,
 }
 
 impl Database {
@@ -223,10 +226,12 @@ impl Transaction {
             .await?;
         let (mut candidates, mut encrypted) = (Vec::new(), Vec::new());
         let mut last = None;
+        let expires_signed = self.database.features().enables(Feature::FederatedStorage);
         for row in &rows {
             let found = candidate(row, retention, now_ns).map_err(|error| self.database.error(error))?;
             let (cursor, candidate) = found;
             last = Some(cursor);
+            let candidate = candidate.filter(|(candidate, _)| expires_signed || !candidate.is_signed);
             if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
                 candidate.kept_from = self.count(&candidate).await?;
                 candidates.extend(
@@ -281,17 +286,19 @@ impl Transaction {
             Some(_) => Some(self.confirmed_by_all(candidate).await?),
             None => None,
         };
-        let mut up_to = None;
+        let (mut first, mut up_to) = (None, None);
         for row in &rows {
             let error = |error| self.database.error(error);
             let seq = read::number(row, 0).map_err(error)?;
             let timestamp_ns = row.try_get_by_index::<i64>(1).map_err(error)?;
-            if seq > last || !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
+            // Otherwise another cluster could suspend the policy by never acknowledging.
+            let is_overdue = candidate.is_signed && timestamp_ns < now_ns.saturating_sub(OWED_FOR_NS);
+            if (seq > last && !is_overdue) || !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
                 break;
             }
-            up_to = Some(seq as i64);
+            (first, up_to) = (first.or(Some(seq as i64)), Some(seq as i64));
         }
-        let Some(up_to) = up_to else {
+        let Some((first, up_to)) = first.zip(up_to) else {
             return Ok(0);
         };
         let text = format!(
@@ -310,7 +317,9 @@ impl Transaction {
             Cell::Number(up_to),
         ];
         self.upsert(&TRIMMED, vec![trimmed]).await?;
-        if candidate.is_replicated {
+        if candidate.is_signed {
+            Box::pin(self.expire_events((slot, &candidate.conversation), (first, up_to))).await?;
+        } else if candidate.is_replicated {
             self.trim_events(slot, &candidate.conversation, up_to).await?;
         }
         Ok(removed)
@@ -358,7 +367,12 @@ impl Transaction {
         let error = |error| self.database.error(error);
         let accounts = row.try_get_by_index::<i64>(0).map_err(error)?;
         let lowest = row.try_get_by_index::<Option<i64>>(1).map_err(error)?;
-        let all = if candidate.is_direct { 2 } else { 1 };
+        // The devices of a remote address confirm at its own host.
+        let all = if candidate.is_direct && !candidate.is_signed {
+            2
+        } else {
+            1
+        };
         Ok(lowest
             .filter(|_| accounts >= all)
             .map_or(0, |lowest| lowest.max(0) as u64))
@@ -393,9 +407,6 @@ fn candidate(
         return Ok((cursor, None));
     };
     let relations = row.try_get_by_index::<i16>(3)?;
-    if relations & SIGNED != 0 {
-        return Ok((cursor, None));
-    }
     let is_room = relations & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.
     let is_system = row.try_get_by_index::<i16>(6)? == EntryKind::System.to_code();
@@ -416,6 +427,7 @@ fn candidate(
         keep,
         is_direct: !is_room && !is_system,
         is_replicated: read::is_replicated(row, 3)?,
+        is_signed: relations & SIGNED != 0,
     };
     let oldest = (oldest.max(0) as u64, row.try_get_by_index(5)?);
     let goes = candidate.goes(oldest.0, oldest.1, None, now_ns);
@@ -436,6 +448,7 @@ mod tests {
             keep,
             is_direct: true,
             is_replicated: false,
+            is_signed: false,
         };
         let old = with(Keep {
             age_ns: Some(100),

@@ -267,6 +267,27 @@ groups:
       description: '{{ $value }} records of {{ $labels.namespace }}/{{ $labels.timcluster }} are not published.'
       runbook: docs/how-to/alerts.md#timfederationunpublished
 
+  - alert: TimFederationStorageHigh
+    expr: |-
+      max by (namespace, timcluster, tim_federation_quota) (
+        tim_federation_storage_usage_bytes{job="tim-node"} / (tim_federation_storage_limit_bytes{job="tim-node"} != 0)
+      ) > 0.8
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Other clusters have almost used up a disk quota.
+      description: 'The {{ $labels.tim_federation_quota }} quota of {{ $labels.namespace }}/{{ $labels.timcluster }} is {{ $value | humanizePercentage }} full.'
+      runbook: docs/how-to/alerts.md#timfederationstoragehigh
+
+  - alert: TimFederationPeerFull
+    expr: sum by (namespace, timcluster) (increase(tim_federation_storage_refused_by_peer_total{job="tim-node"}[10m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Another cluster refuses events because of its disk quota.
+      description: Messages of {{ $labels.namespace }}/{{ $labels.timcluster }} wait for space on another cluster.
+      runbook: docs/how-to/alerts.md#timfederationpeerfull
+
   - alert: TimWebhookErrors
     expr: |-
       sum by (namespace, timcluster) (rate(tim_webhook_duration_seconds_count{job="tim-node", tim_webhook_outcome="failed"}[5m]))

@@ -427,6 +427,31 @@ tests:
     - {labels: '{alertname="TimFederationIsolated", namespace="n", timcluster="alone"}', value: 1}
     - {labels: '{alertname="TimFederationUnpublished", namespace="n", timcluster="chat"}', value: 1}
 
+- name: disk quotas between clusters
+  interval: 1m
+  input_series:
+  - series: 'tim_federation_storage_usage_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_federation_quota="account"}'
+    values: 90x20
+  - series: 'tim_federation_storage_limit_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_federation_quota="account"}'
+    values: 100x20
+  - series: 'tim_federation_storage_usage_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_federation_quota="total"}'
+    values: 90x20
+  - series: 'tim_federation_storage_limit_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_federation_quota="total"}'
+    values: 0x20
+  - series: 'tim_federation_storage_refused_by_peer_total{job="tim-node", namespace="n", timcluster="sender", pod="sender-0"}'
+    values: 0+1x20
+  - series: 'tim_federation_storage_refused_by_peer_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0 1x19
+  promql_expr_test:
+  - expr: *node
+    eval_time: 14m
+    exp_samples: []
+  - expr: *node
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="TimFederationStorageHigh", namespace="n", timcluster="chat", tim_federation_quota="account"}', value: 1}
+    - {labels: '{alertname="TimFederationPeerFull", namespace="n", timcluster="sender"}', value: 1}
+
 - name: an account name is created twice
   interval: 1m
   input_series:

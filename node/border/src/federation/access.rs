@@ -40,6 +40,8 @@ pub(super) struct Access {
     pub(super) may_read: bool,
     /// Whether the peer is admitted only because a former member revokes its message.
     pub(super) is_former_host: bool,
+    /// Whether only one local user takes part, and the room is being copied for that user or the peer hosts that user too.
+    pub(super) serves_one_copy: bool,
     /// The participants that need not be members: the founder, an invitee, a revoking author, and those named for a copy.
     guests: Vec<Address>,
     /// The newest records of the addresses concerned.
@@ -71,6 +73,8 @@ impl Access {
         let (databases, id) = (&federation.runtime.databases, conversation.id());
         let state = databases.conversation_state(&id).await.map_err(unavailable)?;
         let (mut guests, members) = Box::pin(participants(federation, conversation, &state)).await?;
+        // Only a copy has guests besides the founder.
+        let is_copied = guests.len() > 1;
         let mut concerned = [
             &guests[..],
             &members[..],
@@ -126,7 +130,9 @@ impl Access {
         }
         let is_founder = matches!(conversation, Conversation::Room(name) if is_remote(&name.founder));
         let may_read = is_founder || members.iter().any(is_remote);
+        let mut locals = guests.iter().chain(&members).filter(|address| is_local(address));
         Ok(Self {
+            serves_one_copy: (is_copied || is_remote(&local)) && locals.all(|address| *address == local),
             state,
             may_read,
             is_former_host: holder.is_none(),
@@ -160,6 +166,11 @@ impl Access {
             invitees: guests.collect(),
             open_requests,
         }
+    }
+
+    /// Returns the addresses that [`Self::store_new_records`] adds.
+    pub(super) fn new_addresses(&self) -> impl Iterator<Item = Address> {
+        self.new.keys().copied()
     }
 
     /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be stored.

@@ -8,6 +8,7 @@ mod compare;
 mod former_hosts;
 mod prepare;
 mod requests;
+pub(super) mod storage;
 
 use super::{Federation, caller};
 use crate::shared::answers::{Awaited, failure, look_for_heads};
@@ -23,6 +24,7 @@ use tim_core::conversation::EntryKind;
 use tim_core::submit::Outcome;
 use tim_federation::ClusterId;
 use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_runtime::databases::Reservation;
 use tim_proto::border::v1::ShipResponse;
 use tim_proto::federation::v1::events_server::{Events, EventsServer};
 use tim_proto::federation::v1::{CompareRequest, CompareResponse, ShipRequest};
@@ -64,6 +66,8 @@ struct Shared {
 /// A shipment whose valid events have been submitted.
 struct Submitted {
     outcomes: oneshot::Receiver<Vec<Outcome>>,
+    /// One per outcome.
+    reservations: Vec<Reservation>,
     /// The number of its events that were not submitted.
     skipped: usize,
     /// What remains if all submitted events are stored.
@@ -143,6 +147,7 @@ impl Shared {
         let traced = prepared.submissions.into_iter().map(|one| (one, span.context()));
         Submitted {
             outcomes: self.federation.runtime.engine.merge(traced.collect()),
+            reservations: prepared.reservations,
             skipped: prepared.skipped,
             awaited: prepared.awaited,
         }
@@ -153,6 +158,11 @@ impl Shared {
         let mut all = Vec::with_capacity(submitted.len());
         for mut shipment in submitted {
             let outcomes = shipment.outcomes.await.unwrap_or_else(|_| vec![Outcome::Busy]);
+            for (outcome, reservation) in outcomes.iter().zip(shipment.reservations) {
+                if matches!(outcome, Outcome::Refused(_)) {
+                    reservation.cancel();
+                }
+            }
             for outcome in &outcomes {
                 let label = match (outcome, failure(outcome)) {
                     (Outcome::Stored { entry, .. }, _) if entry.kind == EntryKind::Tombstone => "void",

@@ -8,6 +8,7 @@ mod router;
 mod routes;
 mod worker;
 
+use super::receiving::storage;
 use super::{Federation, sweep};
 use crate::shared::driver::{Queue, age, resume_panic};
 use parking_lot::Mutex;
@@ -16,11 +17,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::id::DatabaseName;
-use tim_federation::{Address, ClusterId};
+use tim_core::id::{ConversationId, DatabaseName};
+use tim_federation::{Address, ClusterId, OWED_FOR_NS};
 use tim_node_network::HostChange;
 use tim_node_runtime::clock;
 use tim_node_runtime::coalescing::CoalescingQueue;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::replication::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
 use tim_telemetry::{counter, names, observe_f64};
 use tokio::sync::broadcast::error::RecvError;
@@ -37,8 +39,9 @@ const COUNTING_SHARE: u32 = 50;
 /// How often a gateway looks for rows that its router did not write. It looks more often after the partition map or the view
 /// has changed, because another node may still be routing.
 const DISCOVERY_INTERVAL: Duration = Duration::from_mins(1);
-/// Rows are dropped after 30 days. The sweep repairs a cluster that returns later.
-const EXPIRY_NS: i64 = 30 * 24 * 60 * 60 * 1_000_000_000;
+/// How long a conversation is not sent to a cluster whose disk quota it exceeds. Resends use up the rate quota of all users.
+const OVER_QUOTA_PAUSE: Duration = Duration::from_secs(20);
+const OVER_QUOTA_MAX: u64 = 10_000;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
@@ -49,6 +52,7 @@ pub(super) async fn run(federation: Federation) {
         Box::pin(collect_moves(&federation, &moved)),
         Box::pin(follow_moves(&federation, &moved)),
         Box::pin(sweep::compare_rooms(&federation)),
+        Box::pin(storage::run(&federation)),
     );
 }
 
@@ -141,6 +145,7 @@ pub(super) struct Gateway {
     /// Workers that wait for their task. `workers` bounds the queue.
     started: mpsc::UnboundedSender<Arc<Worker>>,
     backlog: Mutex<Backlog>,
+    over_quota: ExpiringCache<(ClusterId, ConversationId), ()>,
 }
 
 impl Gateway {
@@ -156,6 +161,7 @@ impl Gateway {
             workers: Mutex::default(),
             started,
             backlog: Mutex::default(),
+            over_quota: ExpiringCache::new(OVER_QUOTA_MAX, OVER_QUOTA_PAUSE),
         };
         (Arc::new(gateway), receiver)
     }
@@ -274,9 +280,10 @@ impl Gateway {
     }
 }
 
-/// Drops a page of the rows that have been owed for 30 days. Returns whether other rows may remain.
+/// Drops a page of the rows that have been owed for 30 days; the sweep repairs a cluster that returns later. Returns whether other
+/// rows may remain.
 async fn expire(queue: &Queue, kind: OwedKind) -> Result<bool, Report> {
-    let before_ns = clock::wall_ns() - EXPIRY_NS;
+    let before_ns = clock::wall_ns() - OWED_FOR_NS;
     let oldest = queue.list(kind, OwedOrder::Oldest(None), 1).await?;
     if oldest.iter().all(|row| row.since_ns >= before_ns) {
         return Ok(!oldest.is_empty());

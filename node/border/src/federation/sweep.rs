@@ -1,7 +1,8 @@
 //! Compares heads with other holders. It repairs what owed rows do not cover: a restored backup, dropped rows, and a ring
-//! neighbour that does not relay.
+//! neighbour that does not relay. It also fetches the cursors from each user's other host.
 
 use super::Federation;
+use super::receiving::storage::charge_participants;
 use futures::StreamExt as _;
 use rand::seq::IndexedRandom as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,17 +12,19 @@ use tim_core::conversation::EventRef;
 use tim_core::id::{ConversationId, DatabaseName};
 use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
-use tim_peer::shipments::{RECORDS_MAX, decode_heads, encode_heads, encode_name};
+use tim_peer::shipments::{RECORDS_MAX, decode_heads, encode_address, encode_heads, encode_name};
 use tim_proto::federation::v1::comparison_result::Status as Outcome;
 use tim_proto::federation::v1::events_client::EventsClient;
-use tim_proto::federation::v1::{CompareRequest, Comparison, ComparisonResult};
+use tim_proto::federation::v1::hosting_client::HostingClient;
+use tim_proto::federation::v1::{CompareRequest, Comparison, ComparisonResult, RequestStatesRequest};
 use tim_store::Listed;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The most conversations in one call. It stays within a message's limits even if each has the maximum number of heads.
 const PAGE: usize = 100;
 const PAGE_PAUSE: Duration = Duration::from_secs(1);
 const PEERS_AT_ONCE: usize = 8;
+const STATES_AT_ONCE: usize = 8;
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The first pass begins at once. While passes are incomplete, the pause doubles from here up to [`SWEEP_INTERVAL`].
 const RETRY_MIN: Duration = Duration::from_secs(2);
@@ -76,7 +79,8 @@ pub(super) async fn compare_rooms(federation: &Federation) {
         }
         let rooms: Vec<Conversation> = rooms.into_iter().map(Conversation::Room).collect();
         for page in rooms.chunks(PAGE) {
-            drop(Box::pin(compare_with_holders(federation, page)).await);
+            let holders = runtime.databases.holders(page).await.unwrap_or_default();
+            Box::pin(compare_with_holders(federation, &holders)).await;
         }
     }
 }
@@ -94,20 +98,16 @@ async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, 
         after = page.last().copied();
         let logs = databases.signed_logs(&page).await?;
         let names: Vec<Conversation> = logs.into_iter().flatten().map(|log| log.name).collect();
-        is_complete &= Box::pin(compare_with_holders(federation, &names)).await?;
+        let holders = databases.holders(&names).await?;
+        is_complete &= Box::pin(compare_with_holders(federation, &holders)).await;
+        is_complete &= Box::pin(fetch_states(federation, &holders)).await;
         tokio::time::sleep(PAGE_PAUSE).await;
     }
 }
 
 /// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.
-async fn compare_with_holders(
-    federation: &Federation,
-    conversations: &[Conversation],
-) -> Result<bool, Report> {
-    let (local, all) = (
-        federation.network.id(),
-        federation.runtime.databases.holders(conversations).await?,
-    );
+async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool {
+    let local = federation.network.id();
     let mut by_peer: BTreeMap<ClusterId, Vec<&Holders>> = BTreeMap::new();
     for holders in all.iter().filter(|holders| holders.includes(local)) {
         let mut peers = holders.clusters();
@@ -127,7 +127,57 @@ async fn compare_with_holders(
         .buffer_unordered(PEERS_AT_ONCE)
         .collect()
         .await;
-    Ok(!answered.contains(&false))
+    !answered.contains(&false)
+}
+
+/// Makes each local user's other host send the user's cursors and member states. Returns whether all of them have arrived.
+async fn fetch_states(federation: &Federation, all: &[Holders]) -> bool {
+    let local = federation.network.id();
+    let mut by_peer: BTreeMap<ClusterId, Vec<RequestStatesRequest>> = BTreeMap::new();
+    for holders in all {
+        for user in holders.hosted_by(local) {
+            for peer in user.hosts().iter().filter(|host| **host != local) {
+                by_peer.entry(*peer).or_default().push(RequestStatesRequest {
+                    address: encode_address(&user.address),
+                    conversation: Some(encode_name(holders.conversation)),
+                });
+            }
+        }
+    }
+    let mut calls = Vec::new();
+    for (peer, requests) in by_peer {
+        calls.push(Box::pin(fetch_states_from(federation, peer, requests)));
+    }
+    let calls = futures::stream::iter(calls).buffer_unordered(PEERS_AT_ONCE);
+    !calls.collect::<Vec<bool>>().await.contains(&false)
+}
+
+/// The first failure ends the calls, so that a silent peer costs one timeout per page.
+async fn fetch_states_from(
+    federation: &Federation,
+    peer: ClusterId,
+    requests: Vec<RequestStatesRequest>,
+) -> bool {
+    let Ok(channel) = Box::pin(federation.network.channel(peer)).await else {
+        return false;
+    };
+    let call = move |request: RequestStatesRequest| {
+        let mut client = HostingClient::new(channel.clone());
+        Box::pin(async move { tokio::time::timeout(CALL_TIMEOUT, client.request_states(request)).await })
+    };
+    let mut responses = futures::stream::iter(requests)
+        .map(call)
+        .buffer_unordered(STATES_AT_ONCE);
+    let mut is_complete = true;
+    while let Some(response) = responses.next().await {
+        match response {
+            Ok(Ok(response)) => is_complete &= response.into_inner().is_complete,
+            // The peer no longer hosts the address.
+            Ok(Err(status)) if status.code() == Code::PermissionDenied => {}
+            Ok(Err(_)) | Err(_) => return false,
+        }
+    }
+    is_complete
 }
 
 async fn compare_with(federation: &Federation, peer: ClusterId, shared: Vec<&Holders>) -> bool {
@@ -180,14 +230,20 @@ async fn exchange(
     if results.len() != holders.len() {
         return Err(Status::invalid_argument("expected one result per comparison"));
     }
-    if wants_records {
-        let records = results.iter().flat_map(|result| &result.records);
-        for bytes in Vec::from_iter(records.take(RECORDS_MAX)) {
-            let record = federation.network.verify(bytes).map_err(Error::Record)?;
-            Box::pin(federation.network.learn(&record)).await?;
+    let ids: Vec<ConversationId> = holders.iter().map(|holders| holders.conversation.id()).collect();
+    for (id, result) in ids.iter().zip(&results).filter(|_| wants_records) {
+        let mut records = Vec::new();
+        for bytes in result.records.iter().take(RECORDS_MAX) {
+            records.push(federation.network.verify(bytes).map_err(Error::Record)?);
+            tokio::task::yield_now().await;
+        }
+        let addresses = records.iter().map(|record| record.address).collect();
+        let charged = charge_participants(&federation.runtime.databases, (peer, *id), addresses);
+        charged.await.map_err(status)?;
+        for record in &records {
+            Box::pin(federation.network.learn(record)).await?;
         }
     }
-    let ids: Vec<ConversationId> = holders.iter().map(|holders| holders.conversation.id()).collect();
     Box::pin(evaluate(federation, peer, &ids, &results))
         .await
         .map_err(status)

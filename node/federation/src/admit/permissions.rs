@@ -18,7 +18,7 @@ impl Rules<'_> {
         let target = header.target.and_then(|target| context.header(target));
         let body = match &event.transfer.body {
             Body::Present(body) => Some(body),
-            Body::Erased(_) => None,
+            Body::Erased(_) | Body::Expired(_) => None,
         };
         match header.class() {
             Some(Class::Content) => {

@@ -24,6 +24,7 @@ mod hosting_tasks;
 mod inbox;
 mod keeper;
 mod live;
+mod mailboxes;
 mod many;
 mod map;
 mod member_states;
@@ -31,6 +32,7 @@ mod network;
 mod newcomers;
 mod push;
 mod reads;
+mod remote_storage;
 mod repair;
 mod replication;
 mod rooms;
@@ -45,6 +47,7 @@ mod undelivered;
 mod waiting;
 
 pub use map::follow;
+pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use waiting::Waiting;
 
@@ -86,12 +89,18 @@ pub struct Databases {
     pub pin_changes: CoalescingQueue<ConversationId, Change>,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
+    /// Replicated or federated messages that this node has stored, and that may have an attachment.
+    pub attachment_arrivals: CoalescingQueue<(ConversationId, Seq), ()>,
     /// Rooms that this node's commits have cancelled.
     pub cancellations: CoalescingQueue<ConversationId, ()>,
+    /// Mailboxes that this node's commits may have changed.
+    pub mailbox_changes: CoalescingQueue<tim_core::mailbox::MailboxId, ()>,
     /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
     pub owed_to_router: tokio::sync::watch::Sender<()>,
     /// Dates the events of replicated conversations.
     pub event_clock: crate::clock::SharedEventClock,
+    /// The disk quotas for other clusters.
+    pub remote_storage: RemoteStorage,
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
@@ -115,6 +124,7 @@ struct Queues {
     last_cursors: Arc<Batcher<MoveJob>>,
     cursor_failure: cursors::LastFailure,
     member_states: Arc<Batcher<MemberStateJob>>,
+    mailboxes: mailboxes::Queues,
 }
 
 impl Default for Queues {
@@ -128,6 +138,7 @@ impl Default for Queues {
             last_cursors: Arc::new(Batcher::new(1)),
             cursor_failure: cursors::LastFailure::default(),
             member_states: Arc::new(Batcher::new(1)),
+            mailboxes: mailboxes::Queues::default(),
         }
     }
 }
@@ -142,9 +153,12 @@ impl Databases {
             changes_dropped: AtomicU64::new(0),
             pin_changes: CoalescingQueue::default(),
             erasures: CoalescingQueue::default(),
+            attachment_arrivals: CoalescingQueue::default(),
             cancellations: CoalescingQueue::default(),
+            mailbox_changes: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
+            remote_storage: RemoteStorage::default(),
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),

@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_core::account_keys::RECORD_BYTES_MAX;
 use tim_core::id::AccountId;
-use tim_federation::{Address, ClusterId, HostRecord, Signed};
+use tim_federation::{Address, ClusterId, HostRecord, Payer, Signed};
 use tim_node_network::{MESSAGE_BYTES_MAX, Network};
 use tim_proto::federation::v1::FetchAccountsRequest;
 use tim_proto::federation::v1::accounts_client::AccountsClient;
 use tim_store::Account;
+use tim_store::replication::RemoteRecord;
 use tokio::time::timeout;
 
 /// The most addresses in one call. Their profiles fit one message.
@@ -70,13 +71,23 @@ impl Service {
         let mut failed = Vec::new();
         let records = self.foreign_records(network, addresses, &mut failed).await?;
         let fetched = fetch(network, &records, part, &mut failed).await;
-        let (addresses, values): (Vec<_>, Vec<_>) = fetched.into_iter().unzip();
+        let addresses: Vec<Address> = fetched.iter().map(|(address, ..)| *address).collect();
         databases.create_address_accounts(&addresses).await?;
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
         let cached = self.stored_parts(&accounts, part).await?;
-        for ((account, value), cached) in accounts.iter().zip(values).zip(cached) {
+        for ((account, (address, host, value)), cached) in accounts.iter().zip(fetched).zip(cached) {
+            if cached.as_ref() == Some(&value) {
+                continue;
+            }
+            // A key record is charged at its maximum size and always replaced, so that a removed device stops reading.
+            let (record, bytes) = match part {
+                Part::KeyRecord => (RemoteRecord::KeyRecord(address), RECORD_BYTES_MAX),
+                Part::Profile => (RemoteRecord::Profile(address), value.len()),
+            };
+            let (records, payer) = ([record], Payer::account(host, address));
+            let charged = databases.charge_remote(&records, payer, bytes as u64).await;
             match part {
-                _ if cached.as_ref() == Some(&value) => {}
+                _ if charged.is_err() && (part == Part::Profile || cached.is_none()) => failed.push(address),
                 Part::KeyRecord => databases.cache_key_record(account, &value).await?,
                 Part::Profile => {
                     let replace = |account: &mut Account| {
@@ -136,13 +147,13 @@ impl Service {
     }
 }
 
-/// Requests a part from all hosts at once. Of two responses, that of the record's first host counts.
+/// Requests a part from all hosts at once. Of two responses, that of the record's first host counts. Returns each with its host.
 async fn fetch(
     network: &Network,
     records: &[Signed<HostRecord>],
     part: Part,
     failed: &mut Vec<Address>,
-) -> Vec<(Address, Bytes)> {
+) -> Vec<(Address, ClusterId, Bytes)> {
     let mut by_host: BTreeMap<ClusterId, Vec<Address>> = BTreeMap::new();
     for record in records {
         for host in record.hosts.iter().filter(|host| **host != network.id()) {
@@ -159,11 +170,14 @@ async fn fetch(
     let mut fetched = Vec::new();
     for record in records {
         let hosts = record.hosts.iter();
-        let responses: Vec<&Option<Bytes>> = hosts
-            .filter_map(|host| values.get(&(*host, record.address)))
+        let responses: Vec<(ClusterId, &Option<Bytes>)> = hosts
+            .filter_map(|host| Some((*host, values.get(&(*host, record.address))?)))
             .collect();
-        match responses.iter().copied().flatten().next() {
-            Some(value) => fetched.push((record.address, value.clone())),
+        match responses
+            .iter()
+            .find_map(|(host, value)| Some((*host, value.as_ref()?)))
+        {
+            Some((host, value)) => fetched.push((record.address, host, value.clone())),
             // The address may have moved.
             None => network.refresh(&record.address),
         }

@@ -21,7 +21,7 @@ pub struct Federation {
     /// Empty disables federation. It is part of every signature, so it must not change once users have joined.
     pub network: String,
     /// File with the seed of the cluster's Ed25519 key (32 bytes, base64), the same on every node. The cluster ID is
-    /// derived from it, so it must not change once users have joined.
+    /// derived from its first line, which must not change. `tim rotate federation-key` adds lines, which are reloaded.
     pub key_file: PathBuf,
     /// Directory peers to join through, as `/ip4/IP/tcp/PORT/p2p/CLUSTER_ID`, `/ip6/…` or `/dns/NAME/…`. Empty starts a
     /// network. Reloaded when it changes.
@@ -30,10 +30,14 @@ pub struct Federation {
     pub allow: Vec<String>,
     /// Cluster IDs that are refused, even if allowed. Reloaded when it changes, which closes their connections.
     pub deny: Vec<String>,
+    /// Root keys of clusters that have rotated their key, as `CLUSTER_ID=ROOT_KEY`. Such a cluster must prove a key that
+    /// this root key has signed. For other clusters, the first root key that they present counts. Reloaded when it changes.
+    pub root_keys: Vec<String>,
     /// Non-public CIDR ranges that may be dialled, such as `10.0.0.0/8`. Any cluster can make this one open a TLS
     /// connection to an address in them. Reloaded when it changes.
     pub private_networks: Vec<String>,
-    /// Name of the node that runs the directory. If empty, it is the node whose name ends in `-0`.
+    /// Name of the node that runs the directory while it serves. If empty, it is the node whose name ends in `-0`.
+    /// Otherwise the serving node with the highest ordinal takes over.
     pub directory_node: String,
     /// The addresses in the cluster's record.
     pub advertise: FederationAdvertise,
@@ -68,6 +72,14 @@ pub struct FederationLimits {
     pub bytes_per_second: u32,
     /// Connections that a node accepts from one cluster. A further one evicts the least recently used.
     pub connections: u32,
+    /// Database bytes that one cluster may store here for one of its users, and for each conversation that it only relays.
+    /// Further events wait at the sender. 0 means no limit.
+    pub stored_bytes_per_account: u64,
+    /// Database bytes that one cluster may store here. 0 means no limit.
+    pub stored_bytes_per_peer: u64,
+    /// Database bytes that all other clusters together may store here. Set it well below the free disk space. 0 means no
+    /// limit.
+    pub stored_bytes_total: u64,
 }
 
 /// An entry of `federation.bootstrap`.
@@ -87,6 +99,7 @@ impl Default for Federation {
             bootstrap: Vec::new(),
             allow: Vec::new(),
             deny: Vec::new(),
+            root_keys: Vec::new(),
             private_networks: Vec::new(),
             directory_node: String::new(),
             advertise: FederationAdvertise::default(),
@@ -101,6 +114,9 @@ impl Default for FederationLimits {
             events_per_second: 500,
             bytes_per_second: 4 << 20,
             connections: 32,
+            stored_bytes_per_account: 1 << 30,
+            stored_bytes_per_peer: 4 << 30,
+            stored_bytes_total: 16 << 30,
         }
     }
 }
@@ -152,7 +168,7 @@ impl Federation {
         !self.network.is_empty()
     }
 
-    /// Whether the node with this name runs the directory.
+    /// Whether the node with this name is the first choice to run the directory.
     #[must_use]
     pub fn is_directory_node(&self, name: &str) -> bool {
         match self.directory_node.as_str() {
@@ -191,6 +207,11 @@ impl Federation {
         let id = "a cluster ID as `tim status` shows it: 52 characters that start with 12D3KooW";
         check_each("allow", &self.allow, id, is_cluster_id)?;
         check_each("deny", &self.deny, id, is_cluster_id)?;
+        let pair = "CLUSTER_ID=ROOT_KEY, as `tim rotate federation-key` prints it";
+        check_each("root_keys", &self.root_keys, pair, |text| {
+            text.split_once('=')
+                .is_some_and(|(cluster, root)| is_cluster_id(cluster) && is_cluster_id(root))
+        })?;
         let (ranges, range) = (&self.private_networks, "a CIDR range such as 10.0.0.0/8");
         check_each("private_networks", ranges, range, |text| {
             text.parse::<IpNet>().is_ok()
@@ -293,6 +314,7 @@ mod tests {
             ("bootstrap = ['/dns/a.test/tcp/0/p2p/ID']", "bootstrap[0]"),
             ("allow = ['ID', 'alpha']", "allow[1]"),
             ("deny = ['IDx']", "deny[0]"),
+            ("root_keys = ['ID=ID', 'ID']", "root_keys[1]"),
             ("private_networks = ['10.0.0.0']", "private_networks[0]"),
             ("advertise.directory = 'a.test'", "advertise.directory"),
             ("advertise.client_url = 'https://a.test'", "advertise.client_url"),

@@ -1,11 +1,12 @@
 //! The additional reads and writes of a group commit in conversations between addresses.
 //!
-//! It reads the senders' logged host records, the headers of targets and the erasures of twins, and writes signed events and
-//! records. Each of these is one statement for the whole batch. A batch without such a conversation runs none.
+//! It reads the senders' logged host records, the headers of targets and the erasures of twins, and writes signed events,
+//! records and usage. Each of these is one statement for the whole batch. A batch without such a conversation runs none.
 
 use std::collections::{BTreeSet, HashMap};
 
 use tim_core::conversation::{KnownEvent, Submission};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MessageKey, Version};
 use tim_federation::{
     Additions, Conversation, Erasure, HostRecord, Logged, MessageGroup, Signed, twin_group,
@@ -18,6 +19,8 @@ use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{place, signed};
+use crate::replication::signed::SignedRow;
+use crate::replication::usage::UsageChanges;
 use crate::schema::{LOGGED_RECORD, SIGNED_EVENT, Table};
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::store::Database;
@@ -30,6 +33,9 @@ const BY_KEY: [KeyColumn; 4] = [
     KeyColumn::Bytes("wanted"),
 ];
 
+/// What each further head of a conversation adds to the rows of its events.
+const HEAD_BYTES: i64 = 32;
+
 /// The signed rows of all conversations of a batch.
 #[derive(Default)]
 pub(super) struct SignedWrites {
@@ -38,6 +44,7 @@ pub(super) struct SignedWrites {
     /// The groups to erase, by conversation. Without a proof, a group is erased only if it already has one.
     erasures: Vec<(RowKey, MessageGroup, Option<Erasure>)>,
     restatements: Vec<Conversation>,
+    usage: UsageChanges,
 }
 
 impl SignedWrites {
@@ -49,10 +56,21 @@ impl SignedWrites {
         version: Version,
     ) -> Result<(), StoreError> {
         let (conversation, version) = (one.conversation, signed(version.0));
-        for (id, group, transfer) in &additions.events {
-            let row =
-                database.signed_event_row((one.slot, &conversation), (&id.0, group), transfer, version)?;
-            self.events.push(row);
+        let is_counting = database.features().enables(Feature::FederatedStorage);
+        for (id, group, transfer) in additions.events {
+            let delivery = additions.deliveries.get(&id).filter(|_| is_counting);
+            let event = SignedRow {
+                slot: one.slot,
+                conversation,
+                event: id.0,
+                group,
+                transfer,
+                charged_to: delivery.map(|(peer, _)| *peer),
+                version,
+            };
+            let further_heads = delivery.map_or(0, |(_, heads)| heads.saturating_sub(1));
+            self.usage.charge(&event, further_heads as i64 * HEAD_BYTES);
+            self.events.push(database.signed_event_row(&event)?);
         }
         for (address, record) in &additions.records {
             let account = database.keys().account(&address.account());
@@ -211,7 +229,7 @@ impl Transaction {
         })
     }
 
-    pub(super) async fn write_signed(&mut self, writes: SignedWrites) -> Result<(), StoreError> {
+    pub(super) async fn write_signed(&mut self, mut writes: SignedWrites) -> Result<(), StoreError> {
         self.insert_new(&SIGNED_EVENT, writes.events).await?;
         self.upsert(&LOGGED_RECORD, writes.records).await?;
         for (conversation, group, proof) in writes.erasures {
@@ -220,9 +238,11 @@ impl Transaction {
                 proof => proof,
             };
             if let Some(proof) = proof {
-                self.erase_bodies(&conversation, &group, proof).await?;
+                self.erase_bodies(&conversation, &group, proof, &mut writes.usage)
+                    .await?;
             }
         }
+        Box::pin(self.write_usage(writes.usage)).await?;
         for conversation in writes.restatements {
             self.queue_restatement(conversation).await?;
         }

@@ -9,7 +9,8 @@ use crate::fence::{Access, FenceState};
 use crate::roster::{DEVICE_CLASS, DEVICES};
 use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION, KEY_EPOCH,
-    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
+    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, ROOM, ROOM_MEMBER,
+    TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -208,6 +209,14 @@ impl Transaction {
             return Ok(Removal::Done);
         };
         let is_signed = state.replica.as_ref().is_some_and(|replica| replica.is_signed);
+        // A signed log has more events than entries.
+        if is_signed
+            && self
+                .delete_oldest_events(self.database.key_of(conversation), PAGE_ENTRIES)
+                .await?
+        {
+            return Ok(Removal::Some);
+        }
         let key = || self.conversation_key(conversation);
         let text = format!(
             "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
@@ -239,7 +248,11 @@ impl Transaction {
             }
         }
         if state.replica.is_some() {
-            for (table, column) in [(&REPLICA, "conversation"), (&OWED, "subject")] {
+            for (table, column) in [
+                (&REPLICA, "conversation"),
+                (&OWED, "subject"),
+                (&REMOTE_USAGE, "subject"),
+            ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }

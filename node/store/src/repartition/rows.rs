@@ -143,7 +143,7 @@ impl Transaction {
         self.read_by_key(table, keys, "").await
     }
 
-    async fn read_by_key(
+    pub(crate) async fn read_by_key(
         &self,
         table: &'static Table,
         keys: &[Row],

@@ -212,7 +212,13 @@ impl Transaction {
                 pages.push(Page::Moved);
                 continue;
             };
-            let start = range.from.max(log.base().max(log.trimmed).next()).0;
+            // A signed log keeps its expired events.
+            let trimmed = if self.database.is_federated() {
+                Seq(0)
+            } else {
+                log.trimmed
+            };
+            let start = range.from.max(log.base().max(trimmed).next()).0;
             let count = range.to.0.saturating_sub(range.from.0).saturating_add(1);
             let count = count.min(MAX_EVENTS - selected.len() as u64);
             pages.push(match &log.replica {

@@ -2,7 +2,7 @@
 //!
 //! | table | one row per | changes when |
 //! |---|---|---|
-//! | `tim_signed_event` | event, void or not | an erasure replaces the body with its proof |
+//! | `tim_signed_event` | event, void or not | an erasure replaces the body with its proof, or retention deletes it |
 //! | `tim_logged_record` | sender | an event carries a newer record |
 
 use std::sync::Arc;
@@ -12,9 +12,11 @@ use sea_orm::QueryResult;
 use tim_core::border::shipping::LogEvent;
 use tim_core::conversation::{ConversationState, EventRecord, EventRef};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
-use tim_federation::{Body, Conversation, Erasure, Identity, MessageGroup, Transfer};
+use tim_federation::{Body, ClusterId, Conversation, Erasure, Identity, MessageGroup, Transfer};
 
+use super::usage::UsageChanges;
 use crate::admit::Admitted;
+use crate::contents::Fields;
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -27,8 +29,11 @@ use crate::store::{Database, Store};
 use crate::transaction::{Transaction, summary};
 
 // Indexes into the columns of `SIGNED_EVENT`.
+const CONVERSATION: usize = 1;
 const EVENT_ID: usize = 2;
+const GROUP: usize = 3;
 const ERASED: usize = 4;
+const HEADER: usize = 5;
 const BODY: usize = 6;
 const VERSION: usize = 7;
 
@@ -41,6 +46,19 @@ pub struct SignedLog {
     pub head: Seq,
     /// The events that no other event depends on.
     pub heads: Vec<EventRef>,
+}
+
+/// A decrypted row of `tim_signed_event`.
+#[derive(Debug)]
+pub(crate) struct SignedRow {
+    pub(crate) slot: Slot,
+    pub(crate) conversation: RowKey,
+    pub(crate) event: RowKey,
+    pub(crate) group: MessageGroup,
+    pub(crate) transfer: Transfer,
+    /// The cluster whose usage includes the event. It follows the header, from feature level 3 on.
+    pub(crate) charged_to: Option<ClusterId>,
+    pub(crate) version: i64,
 }
 
 /// `keys` are the conversation, the event and its group.
@@ -56,6 +74,12 @@ impl Store {
     /// Lets all databases sign and admit events. Call it before the first commit; later calls have no effect.
     pub fn set_federation(&self, identity: Identity) {
         self.shared.federation.get_or_init(|| Arc::new(identity));
+    }
+
+    /// Returns this cluster's identity, or `None` without federation.
+    #[must_use]
+    pub fn federation(&self) -> Option<&Identity> {
+        self.shared.federation.get().map(Arc::as_ref)
     }
 }
 
@@ -95,24 +119,45 @@ impl Database {
         .await
     }
 
-    pub(crate) fn signed_event_row(
-        &self,
-        (slot, conversation): (Slot, &RowKey),
-        (event, group): (&RowKey, &MessageGroup),
-        transfer: &Transfer,
-        version: i64,
-    ) -> Result<Row, StoreError> {
-        let keys = [conversation, event, group];
+    pub(crate) fn signed_event_row(&self, row: &SignedRow) -> Result<Row, StoreError> {
+        let (keys, Transfer { header, body }) = ([&row.conversation, &row.event, &row.group], &row.transfer);
+        let header = match row.charged_to {
+            None => self.encrypt(place("header", &keys), header)?,
+            peer => self.encrypt(place("header", &keys), &(header, peer))?,
+        };
         Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(conversation),
-            Cell::bytes(event),
-            Cell::bytes(group),
-            Cell::Number(i64::from(matches!(transfer.body, Body::Erased(_)))),
-            Cell::Bytes(self.encrypt(place("header", &keys), &transfer.header)?),
-            Cell::Bytes(self.encrypt(place("body", &keys), &transfer.body)?),
-            Cell::Number(version),
+            Cell::Number(i64::from(row.slot.0)),
+            Cell::bytes(&row.conversation),
+            Cell::bytes(&row.event),
+            Cell::bytes(&row.group),
+            Cell::Number(i64::from(!matches!(body, Body::Present(_)))),
+            Cell::Bytes(header),
+            Cell::Bytes(self.encrypt(place("body", &keys), body)?),
+            Cell::Number(row.version),
         ])
+    }
+
+    pub(super) fn signed_row(&self, row: &Row) -> Result<SignedRow, StoreError> {
+        let key = |column: usize| {
+            RowKey::try_from(row[column].as_bytes()).map_err(|_| self.damaged(SIGNED_EVENT.name))
+        };
+        let (conversation, event, group) = (key(CONVERSATION)?, key(EVENT_ID)?, key(GROUP)?);
+        let keys = [&conversation, &event, &group];
+        let plain = self.open_sealed(place("header", &keys), row[HEADER].as_bytes().to_vec())?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&SIGNED_EVENT));
+        let transfer = Transfer {
+            header: fields.required().map_err(undecodable)?,
+            body: self.decrypt(place("body", &keys), row[BODY].as_bytes().to_vec())?,
+        };
+        Ok(SignedRow {
+            slot: Slot(row[0].as_number() as u32),
+            conversation,
+            event,
+            group,
+            transfer,
+            charged_to: fields.added().map_err(undecodable)?,
+            version: row[VERSION].as_number(),
+        })
     }
 
     /// Reads `event`, `message` and `header` from `column` on. Returns the event's ID, its group and its signed header.
@@ -218,7 +263,7 @@ impl Transaction {
             .decrypt(place("body", &[conversation, &event, group]), sealed)?;
         Ok(match body {
             Body::Erased(proof) => Some(proof),
-            Body::Present(_) => None,
+            Body::Present(_) | Body::Expired(_) => None,
         })
     }
 
@@ -228,6 +273,7 @@ impl Transaction {
         conversation: &RowKey,
         group: &MessageGroup,
         proof: Erasure,
+        usage: &mut UsageChanges,
     ) -> Result<(), StoreError> {
         let (body, condition) = (
             Body::Erased(proof),
@@ -237,6 +283,12 @@ impl Transaction {
             let values = vec![conversation.to_vec().into(), group.to_vec().into()];
             let mut piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
             for row in &mut piece.rows {
+                // A damaged body is erased too, but stays charged.
+                if let Ok(mut event) = self.database.signed_row(row) {
+                    usage.refund(&event);
+                    event.transfer.body = body.clone();
+                    usage.charge(&event, 0);
+                }
                 let event = RowKey::try_from(row[EVENT_ID].as_bytes());
                 let event = event.map_err(|_| self.database.damaged(SIGNED_EVENT.name))?;
                 let keys = [conversation, &event, group];

@@ -226,9 +226,25 @@ impl StorageKeys {
         self.keyed(b"peer cluster", &[id])
     }
 
+    /// The key of an item in `tim_remote_usage`.
+    pub(crate) fn usage_item(&self, subject: &RowKey, kind: &str, id: &[u8]) -> RowKey {
+        self.keyed(b"usage item", &[subject, kind.as_bytes(), id])
+    }
+
     /// The key of a hosting task.
     pub(crate) fn hosting_task(&self, subject: &RowKey, identity: &[u8]) -> RowKey {
         self.keyed(b"hosting task", &[subject, identity])
+    }
+
+    /// The key of a mailbox.
+    pub(crate) fn mailbox(&self, id: &tim_core::mailbox::MailboxId) -> RowKey {
+        self.keyed(b"mailbox", &[&id.0])
+    }
+
+    /// The secret from which a period's key for mailbox tokens derives.
+    pub(crate) fn mailbox_token_seed(&self, period: u32) -> Zeroizing<Vec<u8>> {
+        let half = |index: u8| self.keyed(b"mailbox token seed", &[&period.to_be_bytes(), &[index]]);
+        Zeroizing::new([half(0), half(1)].concat())
     }
 
     /// The key of a login token.

@@ -2,6 +2,8 @@
 
 #[path = "federation/cluster.rs"]
 pub(crate) mod cluster;
+#[path = "federation/storage.rs"]
+pub(crate) mod storage;
 
 use bytes::Bytes;
 use tim_core::conversation::{
@@ -58,7 +60,7 @@ fn bodies(log: &[Event]) -> Vec<Option<&[u8]>> {
         .filter(|event| event.header().operation.needs_key_epoch());
     let body = content.map(|event| match &event.transfer().body {
         Body::Present(body) => Some(&body[..]),
-        Body::Erased(_) => None,
+        Body::Erased(_) | Body::Expired(_) => None,
     });
     body.collect()
 }

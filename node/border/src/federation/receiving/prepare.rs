@@ -1,6 +1,6 @@
 //! Verifies a shipment, and writes the records, accounts and conversation lists that must precede its events.
 
-use super::Shared;
+use super::{Shared, storage};
 use crate::federation::Federation;
 use crate::federation::access::{Access, Evidence, has_added, is_hosted_here, refused, unavailable};
 use crate::shared::answers::Awaited;
@@ -9,14 +9,17 @@ use tim_core::border::shipping::Answer;
 use tim_core::conversation::{Operation, Part, Submission, Write};
 use tim_core::id::{ConversationId, Mid, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Error, Event, MAX_OPEN_REQUESTS, RoomName, Rules};
+use tim_node_runtime::databases::Reservation;
 use tim_peer::federation::{is_ciphertext, receive};
 use tim_peer::shipments::Claim;
 use tim_store::{HostingState, Listed, ListedConversation};
 
 /// A shipment on its way to the conversation's home.
 pub(super) struct Prepared {
-    /// The events before the first invalid one.
+    /// The events before the first that is invalid or exceeds a quota.
     pub(super) submissions: Vec<Submission>,
+    /// One per submission.
+    pub(super) reservations: Vec<Reservation>,
     /// The number of the other events.
     pub(super) skipped: usize,
     pub(super) awaited: Awaited,
@@ -24,8 +27,14 @@ pub(super) struct Prepared {
 
 pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim) -> Prepared {
     let (events, verdict) = verify(&shared.federation, claim.conversation, &claim.transfers).await;
-    let (submissions, answer) = match Box::pin(admit(shared, peer, &claim, &events)).await {
-        Ok(submissions) => (submissions, verdict),
+    let mut reservations = Vec::new();
+    let admitted = Box::pin(admit(shared, peer, &claim, &events, &mut reservations)).await;
+    if admitted.is_err() {
+        reservations.drain(..).for_each(Reservation::cancel);
+    }
+    let (submissions, answer) = match admitted {
+        Ok((submissions, Answer::Present)) => (submissions, verdict),
+        Ok(cut_short) => cut_short,
         // An invalid first event may be the one that carries the peer's record, so it is the better reason.
         Err(Answer::Refused(_)) if verdict != Answer::Present => (Vec::new(), verdict),
         Err(Answer::Refused(_)) if Box::pin(is_repeated(&shared.federation, peer, &claim)).await => {
@@ -42,6 +51,7 @@ pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim)
     Prepared {
         skipped: claim.transfers.len() - submissions.len(),
         submissions,
+        reservations,
         awaited: Awaited {
             conversation: claim.conversation.id(),
             heads: claim.heads,
@@ -70,12 +80,14 @@ async fn verify(
     (events, Answer::Present)
 }
 
+/// Returns the submissions, and the answer that applies if all of them are stored.
 async fn admit(
     shared: &Shared,
     peer: ClusterId,
     claim: &Claim,
     events: &[Event],
-) -> Result<Vec<Submission>, Answer> {
+    reservations: &mut Vec<Reservation>,
+) -> Result<(Vec<Submission>, Answer), Answer> {
     let (federation, conversation) = (&shared.federation, claim.conversation);
     let admitted = match conversation {
         Conversation::Direct(..) => Vec::new(),
@@ -99,17 +111,49 @@ async fn admit(
     let (is_new, mut open_requests) = (access.state.head == Seq(0), Vec::new());
     if is_new {
         let Some(first) = events.first() else {
-            return Ok(Vec::new());
+            return Ok((Vec::new(), Answer::Present));
         };
         check_first(first)?;
         if let Conversation::Direct(one, other) = conversation {
             open_requests = Box::pin(count_requests(shared, peer, &access, [one, other])).await?;
         }
     }
-    access.store_new_records(federation).await?;
-    if is_new {
-        Box::pin(copy_if_moved_here(federation, &access, events)).await?;
+    let databases = &federation.runtime.databases;
+    let accepted = Box::pin(storage::accept(
+        databases,
+        (peer, conversation.id()),
+        &access,
+        events,
+    ))
+    .await?;
+    reservations.extend(accepted.reservations);
+    if !accepted.events.is_empty() || events.is_empty() {
+        Box::pin(store_participants(
+            federation,
+            (peer, conversation),
+            &access,
+            events,
+            admitted,
+        ))
+        .await?;
     }
+    let arrival = access.arrival(peer, open_requests);
+    let submissions = accepted
+        .events
+        .iter()
+        .map(|event| receive(event, arrival.clone()));
+    Ok((submissions.collect(), accepted.answer))
+}
+
+/// Charges and writes the records, accounts and list entries.
+async fn store_participants(
+    federation: &Federation,
+    (peer, conversation): (ClusterId, Conversation),
+    access: &Access,
+    events: &[Event],
+    admitted: Vec<Address>,
+) -> Result<(), Answer> {
+    let is_new = access.state.head == Seq(0);
     // A friend request writes the lists again, so that a resend refills a database that has lost commits.
     let is_request = |event: &Event| event.header().operation == Operation::AddFriend;
     let entries = match conversation {
@@ -120,14 +164,21 @@ async fn admit(
             ]
         }
         Conversation::Direct(..) => Vec::new(),
-        Conversation::Room(name) => room_entries(federation, &access, name, admitted).await?,
+        Conversation::Room(name) => room_entries(federation, access, name, admitted).await?,
     };
-    Box::pin(list(federation, conversation.id(), entries)).await?;
-    let arrival = access.arrival(peer, open_requests);
-    Ok(events
-        .iter()
-        .map(|event| receive(event, arrival.clone()))
-        .collect())
+    let listed = entries.iter().map(|(address, _)| *address);
+    let addresses = access.new_addresses().chain(listed).collect();
+    let charged = storage::charge_participants(
+        &federation.runtime.databases,
+        (peer, conversation.id()),
+        addresses,
+    );
+    charged.await.map_err(|report| storage::answer(&report))?;
+    access.store_new_records(federation).await?;
+    if is_new {
+        Box::pin(copy_if_moved_here(federation, access, events)).await?;
+    }
+    Box::pin(list(federation, conversation.id(), entries)).await
 }
 
 /// A new log with events of a local user's former host must arrive in full before this cluster adds to it for that user.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::shipping::{Answer, Blockage, Event, RequestId, Shipment, Stream};
-use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::conversation::{Operation, RoomOperation, Submission};
 use tim_core::id::ConversationId;
 use tim_federation::{Address, ClusterId, Conversation, Holders, Participant};
 use tim_node_network::MESSAGE_BYTES_MAX;
@@ -93,7 +93,7 @@ impl Link for ClusterLink {
         drop(batches.send((id, shipments)));
     }
 
-    /// Signed logs are never trimmed, so they have no baseline.
+    /// Signed logs keep all headers, so they have no baseline.
     fn send_baseline(&self, _: ConversationId) -> BoxFuture<'static, Result<Answer, Report>> {
         Box::pin(std::future::ready(Ok(Answer::Present)))
     }
@@ -121,8 +121,8 @@ struct Connection {
     gateway: Arc<Gateway>,
     cluster: ClusterId,
     events: mpsc::UnboundedSender<Event>,
-    /// For each unanswered request, its shipments; `None` for one that was withheld.
-    pending: Mutex<HashMap<u64, Vec<Option<Sent>>>>,
+    /// For each unanswered request, its shipments, or the answer for one that was withheld.
+    pending: Mutex<HashMap<u64, Vec<Result<Sent, Answer>>>>,
     /// The host records that the peer has.
     acknowledged: Mutex<HashSet<(Address, u64)>>,
     sent: Counter,
@@ -157,15 +157,22 @@ impl Connection {
                 let holders = routes.get(&shipment.conversation).map(|route| &route.holders);
                 // The peer's user may have moved away since the row was routed.
                 let holders = holders.filter(|holders| guests(holders, self.cluster).next().is_some());
-                let (shipment, one) = holders.map(|holders| self.encode(shipment, holders)).unzip();
-                encoded.extend(shipment);
-                sent.push(one);
+                let over_quota = &self.gateway.over_quota;
+                sent.push(match holders {
+                    None => Err(Answer::Present),
+                    Some(_) if over_quota.contains_key(&(self.cluster, shipment.conversation)) => {
+                        Err(Answer::Unavailable)
+                    }
+                    Some(holders) => {
+                        let (shipment, one) = self.encode(shipment, holders);
+                        encoded.push(shipment);
+                        Ok(one)
+                    }
+                });
             }
             if encoded.is_empty() {
-                drop(
-                    self.events
-                        .send(Event::Answered(id, vec![Answer::Present; sent.len()])),
-                );
+                let answers = sent.into_iter().filter_map(Result::err).collect();
+                drop(self.events.send(Event::Answered(id, answers)));
                 continue;
             }
             self.pending.lock().insert(id.0, sent);
@@ -188,8 +195,8 @@ impl Connection {
             let sent = sent.ok_or_else(|| Status::invalid_argument("a response to no request"))?;
             let mut results = results.iter().map(decode_answer);
             let answers = sent.into_iter().map(|sent| match sent {
-                Some(sent) => self.interpret(sent, results.next().unwrap_or(Answer::Unavailable)),
-                None => Answer::Present,
+                Ok(sent) => self.interpret(sent, results.next().unwrap_or(Answer::Unavailable)),
+                Err(answer) => answer,
             });
             drop(
                 self.events
@@ -219,9 +226,14 @@ impl Connection {
         let acknowledged = self.acknowledged.lock();
         records.retain(|record| !acknowledged.contains(&(record.address, record.version)));
         self.sent.add(shipment.events.len() as u64, &[]);
+        let identity = self.gateway.federation.runtime.databases.store().federation();
+        let transfer = |event: Submission| {
+            let proven = identity.and_then(|identity| identity.prove_expiry(&event.body, holders));
+            proven.unwrap_or(event.body)
+        };
         let encoded = proto::Shipment {
             conversation: Some(encode_name(holders.conversation)),
-            transfers: shipment.events.into_iter().map(|event| event.body).collect(),
+            transfers: shipment.events.into_iter().map(transfer).collect(),
             heads: encode_heads(&shipment.heads),
             records: records.iter().map(|record| record.bytes().clone()).collect(),
             invitees: invitees(holders, local, self.cluster),
@@ -238,6 +250,7 @@ impl Connection {
 
     fn interpret(&self, Sent { holders, records }: Sent, answer: Answer) -> Answer {
         let federation = &self.gateway.federation;
+        let storage = &federation.runtime.databases.remote_storage;
         let mut acknowledged = self.acknowledged.lock();
         match &answer {
             Answer::Present if acknowledged.len() < RECORDS_MAX => acknowledged.extend(records),
@@ -246,6 +259,10 @@ impl Connection {
                 if !holders.includes(self.cluster) || !holders.includes(federation.network.id()) =>
             {
                 return Answer::Present;
+            }
+            Answer::Refused(reason) if storage.note_refusal_by(self.cluster, reason) => {
+                let key = (self.cluster, holders.conversation.id());
+                self.gateway.over_quota.insert(key, ());
             }
             Answer::Refused(_) => {
                 acknowledged.clear();

@@ -240,6 +240,13 @@ pub static FEDERATION_OUTCOME: Attribute = Attribute {
     stability: Stability::Development,
 };
 
+/// `tim.federation.quota`
+pub static FEDERATION_QUOTA: Attribute = Attribute {
+    name: "tim.federation.quota",
+    description: "`account`, `peer`, `total`",
+    stability: Stability::Development,
+};
+
 /// `tim.hosting.outcome`
 pub static HOSTING_OUTCOME: Attribute = Attribute {
     name: "tim.hosting.outcome",
@@ -480,6 +487,7 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &DATABASE_TARGET,
     &BORDER_PEER,
     &FEDERATION_OUTCOME,
+    &FEDERATION_QUOTA,
     &HOSTING_OUTCOME,
     &IO_DIRECTION,
     &SERVICE_NAME,

@@ -7,12 +7,14 @@ mod attributes;
 mod backups;
 mod federation;
 mod metrics;
+mod remote_storage;
 mod spans;
 
 pub use attributes::*;
 pub use backups::*;
 pub use federation::*;
 pub use metrics::*;
+pub use remote_storage::*;
 pub use spans::*;
 
 /// The instrumentation scope of everything of ours.

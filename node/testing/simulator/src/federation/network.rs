@@ -233,7 +233,7 @@ impl World {
         }
         self.count(match (admitted.void, &event.transfer().body) {
             (Some(_), _) => "void",
-            (None, Body::Erased(_)) => "accepted without body",
+            (None, Body::Erased(_) | Body::Expired(_)) => "accepted without body",
             (None, Body::Present(_)) if header.kind.is_of_room() => "accepted in the room",
             (None, Body::Present(_)) => "accepted",
         });

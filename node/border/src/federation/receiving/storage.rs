@@ -1,0 +1,201 @@
+//! Applies the disk quotas and the rules for expired events to shipments, and keeps the usage measured.
+
+use crate::federation::Federation;
+use crate::federation::access::{Access, refused, unavailable};
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_core::border::shipping::Answer;
+use tim_core::id::{ConversationId, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_federation::{Address, Body, ClusterId, Event, Full, OWED_FOR_NS, Payer, StorageLimits};
+use tim_node_runtime::clock;
+use tim_node_runtime::databases::{Consumer, Databases, RemoteUsage, Reservation};
+use tim_store::replication::RemoteRecord;
+use tim_telemetry::{attribute, counter, names, observe_u64};
+use tokio::time::{Instant, sleep};
+
+/// The charge for a [`RemoteRecord::Participant`].
+const PARTICIPANT_BYTES: u64 = 4 << 10;
+const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
+/// Measuring takes at most this fraction of the time.
+const MEASURING_SHARE: u32 = 50;
+/// The same for counting older events.
+const COUNTING_SHARE: u32 = 5;
+/// Also the time that the other nodes get to learn of a new feature level.
+const COUNT_POLL: Duration = Duration::from_secs(30);
+const COUNT_INTERVAL: Duration = Duration::from_hours(1);
+
+/// The events of a shipment that may be stored.
+pub(super) struct Accepted<'a> {
+    pub(super) events: Vec<&'a Event>,
+    /// One per event.
+    pub(super) reservations: Vec<Reservation>,
+    /// The answer if all of them are stored.
+    pub(super) answer: Answer,
+}
+
+/// Why an event is not accepted.
+enum Obstacle {
+    Quota(Full),
+    /// It has expired, and the peer is not trusted to say so.
+    Unproven,
+}
+
+/// Reserves space for the events before the first that meets an obstacle. A stored event meets none, so resends make progress.
+pub(super) async fn accept<'a>(
+    databases: &Databases,
+    (peer, conversation): (ClusterId, ConversationId),
+    access: &Access,
+    events: &'a [Event],
+) -> Result<Accepted<'a>, Answer> {
+    let mut events = Vec::from_iter(events);
+    let (mut reservations, mut obstacle) = reserve(databases, peer, access, &events).await?;
+    if obstacle.is_some() {
+        reservations.into_iter().for_each(Reservation::cancel);
+        let wanted = Vec::from_iter(events.iter().map(|event| (conversation, vec![event.id()])));
+        let stored = databases.has_events(&wanted).await.map_err(unavailable)?;
+        let mut stored = stored.into_iter();
+        events.retain(|_| stored.next() != Some(true));
+        (reservations, obstacle) = reserve(databases, peer, access, &events).await?;
+    }
+    events.truncate(reservations.len());
+    let answer = match obstacle {
+        None => Answer::Present,
+        Some(Obstacle::Quota(full)) => answer(&databases.remote_storage.refusal(peer, full)),
+        Some(Obstacle::Unproven) => {
+            refused("an expired event has no proof; a host of the founder must send it")
+        }
+    };
+    Ok(Accepted {
+        events,
+        reservations,
+        answer,
+    })
+}
+
+async fn reserve(
+    databases: &Databases,
+    peer: ClusterId,
+    access: &Access,
+    events: &[&Event],
+) -> Result<(Vec<Reservation>, Option<Obstacle>), Answer> {
+    let mut reservations = Vec::with_capacity(events.len());
+    for event in events {
+        let (payer, transfer) = (Payer::of_event(peer, event.header()), event.transfer());
+        // Any holder could withhold a message in this way, so it must be one that only a copy needs or that nobody owes.
+        let is_old = || event.id().mid.timestamp_ns() < clock::wall_ns() - OWED_FOR_NS;
+        if matches!(transfer.body, Body::Expired(_))
+            && !(databases.counts_remote_storage() && (access.serves_one_copy || is_old()))
+        {
+            return Ok((reservations, Some(Obstacle::Unproven)));
+        }
+        let is_content = matches!(&transfer.body, Body::Present(body) if !body.is_empty());
+        let reserved = databases.reserve_remote(payer, transfer.stored_bytes(), is_content);
+        match reserved.await.map_err(unavailable)? {
+            Ok(reservation) => reservations.push(reservation),
+            Err(full) => return Ok((reservations, Some(Obstacle::Quota(full)))),
+        }
+    }
+    Ok((reservations, None))
+}
+
+/// Charges the rows that addresses get for a conversation. They are written before its events, and stay if those fail.
+pub(in crate::federation) async fn charge_participants(
+    databases: &Databases,
+    (peer, conversation): (ClusterId, ConversationId),
+    mut addresses: Vec<Address>,
+) -> Result<(), Report> {
+    addresses.sort_unstable();
+    addresses.dedup();
+    let participant = |address| RemoteRecord::Participant(conversation, address);
+    let records: Vec<RemoteRecord> = addresses.into_iter().map(participant).collect();
+    let payer = Payer::conversation(peer, conversation);
+    databases.charge_remote(&records, payer, PARTICIPANT_BYTES).await
+}
+
+/// A full quota is a refusal, because every version retries those and logs their reason.
+pub(super) fn answer(report: &Report) -> Answer {
+    match report.cause().code {
+        code if code == causes::REMOTE_STORAGE_FULL.code => refused(format!("{code} {}", report.observed())),
+        _ => unavailable(report),
+    }
+}
+
+/// Runs until the process ends.
+pub(in crate::federation) async fn run(federation: &Federation) {
+    register_metrics(&federation.runtime.databases);
+    tokio::join!(Box::pin(measure(federation)), Box::pin(count_older(federation)));
+}
+
+fn register_metrics(databases: &Databases) {
+    counter(&names::FEDERATION_STORAGE_REFUSED_BY_PEER).add(0, &[]);
+    let reading = |read: fn(&RemoteUsage) -> [u64; 3]| {
+        let usage = databases.remote_storage.usage();
+        move || {
+            let values = usage.borrow().as_ref().map(read);
+            let labelled = values.into_iter().flatten().zip(["account", "peer", "total"]);
+            Vec::from_iter(
+                labelled.map(|(bytes, quota)| (bytes, vec![attribute(&names::FEDERATION_QUOTA, quota)])),
+            )
+        }
+    };
+    let used = reading(|usage| {
+        let largest = |all: &[Consumer]| all.first().map_or(0, |one| one.bytes);
+        [largest(&usage.accounts), largest(&usage.peers), usage.total]
+    });
+    observe_u64(&names::FEDERATION_STORAGE_USAGE, used);
+    let limits = reading(|usage| [usage.limits.account, usage.limits.peer, usage.limits.total]);
+    observe_u64(&names::FEDERATION_STORAGE_LIMIT, limits);
+}
+
+async fn measure(federation: &Federation) {
+    let runtime = &federation.runtime;
+    let configured = runtime.config.federation.limits;
+    let limits = StorageLimits {
+        account: configured.stored_bytes_per_account,
+        peer: configured.stored_bytes_per_peer,
+        total: configured.stored_bytes_total,
+    };
+    loop {
+        let (begun, nodes) = (Instant::now(), runtime.view.load().nodes().len());
+        runtime.databases.measure_remote_storage(limits, nodes).await;
+        let pause = begun.elapsed() * MEASURING_SHARE;
+        sleep(pause.clamp(MEASURE_INTERVAL, 30 * MEASURE_INTERVAL)).await;
+    }
+}
+
+/// One node charges the events that were stored below feature level 3.
+async fn count_older(federation: &Federation) {
+    let runtime = &federation.runtime;
+    loop {
+        let was_counting = runtime.databases.counts_remote_storage();
+        sleep(COUNT_POLL).await;
+        // `Databases` reports the error.
+        if was_counting
+            && runtime.owns(b"remote storage")
+            && Box::pin(count_all(&runtime.databases)).await.is_ok()
+        {
+            sleep(COUNT_INTERVAL).await;
+        }
+    }
+}
+
+async fn count_all(databases: &Databases) -> Result<(), Report> {
+    let mut from = Slot(0);
+    while from.0 < SLOT_COUNT {
+        let (conversations, until) = databases.uncounted_conversations(from).await?;
+        for conversation in &conversations {
+            let mut after = None;
+            loop {
+                let begun = Instant::now();
+                after = databases.count_older_events(conversation, after).await?;
+                sleep(begun.elapsed() * (COUNTING_SHARE - 1)).await;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        from = until;
+    }
+    Ok(())
+}

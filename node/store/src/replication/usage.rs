@@ -1,0 +1,347 @@
+//! The space that other clusters' data takes, in `tim_remote_usage`.
+//!
+//! A row lies in the slot of its data and changes in the same transaction, so repartitions and backups keep the sums right.
+//!
+//! | subject | item | bytes |
+//! |---|---|---|
+//! | conversation | payer | its received events |
+//! | conversation | [`COUNTED`] | none: the events from before feature level 3 have been counted |
+//! | conversation | address | [`RemoteRecord::Participant`] |
+//! | address | kind | [`RemoteRecord::KeyRecord`], [`RemoteRecord::Profile`] |
+
+use std::collections::BTreeMap;
+
+use tim_core::id::{ConversationId, Epoch, Slot};
+use tim_core::placement::{self, SLOT_COUNT};
+use tim_federation::{Address, Payer};
+
+use super::rows::{place, signed};
+use super::signed::SignedRow;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::schema::{PEER, REMOTE_USAGE, REPLICA, SIGNED_EVENT};
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+const COUNTED: RowKey = [0; 16];
+const PAGE_ROWS: usize = 2_000;
+/// The charge for a row of `tim_peer`.
+const CLUSTER_BYTES: u64 = 2 << 10;
+
+// Indexes into the columns of `REMOTE_USAGE`.
+const BYTES: usize = 3;
+const VERSION: usize = 5;
+
+/// Data of another cluster that is not an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemoteRecord {
+    /// An address's account row, host record, list entry and member state.
+    Participant(ConversationId, Address),
+    /// The cached key record.
+    KeyRecord(Address),
+    /// The cached profile.
+    Profile(Address),
+}
+
+impl RemoteRecord {
+    /// Returns the slot of its row.
+    #[must_use]
+    pub fn slot(&self) -> Slot {
+        match self {
+            Self::Participant(conversation, _) => placement::slot(&conversation.0),
+            Self::KeyRecord(address) | Self::Profile(address) => placement::slot(&address.0),
+        }
+    }
+}
+
+/// The usage in a range of slots.
+#[derive(Debug, Clone)]
+pub struct UsagePage {
+    /// The records of other clusters have no payer.
+    pub usage: Vec<(Option<Payer>, u64)>,
+    /// The first slot after the range.
+    pub until: Slot,
+}
+
+/// The primary key of a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Key(Slot, RowKey, RowKey);
+
+impl Key {
+    fn cells(&self) -> Row {
+        let slot = Cell::Number(i64::from(self.0.0));
+        vec![slot, Cell::bytes(&self.1), Cell::bytes(&self.2)]
+    }
+}
+
+/// What a transaction adds to the usage of conversations.
+#[derive(Debug, Default)]
+pub(crate) struct UsageChanges(BTreeMap<(Slot, RowKey, Payer), i64>);
+
+impl UsageChanges {
+    /// Charges an event and `extra` bytes, unless the event has no payer.
+    pub(crate) fn charge(&mut self, event: &SignedRow, extra: i64) {
+        self.add(event, signed(event.transfer.stored_bytes()) + extra);
+    }
+
+    pub(crate) fn refund(&mut self, event: &SignedRow) {
+        self.add(event, -signed(event.transfer.stored_bytes()));
+    }
+
+    fn add(&mut self, event: &SignedRow, bytes: i64) {
+        if let Some(peer) = event.charged_to
+            && let Ok(header) = event.transfer.stored_header()
+        {
+            let key = (event.slot, event.conversation, Payer::of_event(peer, &header));
+            *self.0.entry(key).or_default() += bytes;
+        }
+    }
+}
+
+impl Database {
+    /// Reads the usage of whole slots from `from` on, but none beyond the partition. A damaged row has no payer.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn remote_usage(&self, epoch: Epoch, from: Slot) -> Result<UsagePage, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let page = transaction.remote_usage(epoch, from).await?;
+                Ok((transaction, page))
+            })
+        })
+        .await
+    }
+
+    /// Returns the bytes that are charged for each record. They must have the same slot.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn charges(&self, epoch: Epoch, records: &[RemoteRecord]) -> Result<Vec<u64>, StoreError> {
+        let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
+        let keys = &Vec::from_iter(records.iter().map(|record| self.record_key(record).cells()));
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_all(slots, epoch, Access::Read).await?;
+                let rows = transaction.read_by_key(&REMOTE_USAGE, keys, "").await?;
+                let bytes = |row: &Row| (row[..BYTES].to_vec(), row[BYTES].as_number().unsigned_abs());
+                let found: BTreeMap<Row, u64> = rows.iter().map(bytes).collect();
+                let charges = keys.iter().map(|key| found.get(key).copied().unwrap_or(0));
+                Ok((transaction, charges.collect::<Vec<u64>>()))
+            })
+        })
+        .await
+    }
+
+    /// Sets the payer and the size of each record. They must have the same slot.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn set_charges(
+        &self,
+        epoch: Epoch,
+        records: &[RemoteRecord],
+        payer: Payer,
+        bytes: u64,
+    ) -> Result<(), StoreError> {
+        let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_all(slots, epoch, Access::Write).await?;
+                let charge = |record| (self.record_key(record), (Some(payer), signed(bytes)));
+                let charges = records.iter().map(charge).collect();
+                transaction.write_usage_rows(charges, |_, new| new).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Returns the conversations from slot `from` on whose older events are not counted yet, and the slot to continue at.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn uncounted_conversations(
+        &self,
+        epoch: Epoch,
+        from: Slot,
+    ) -> Result<(Vec<ConversationId>, Slot), StoreError> {
+        let text = "SELECT r.conversation, r.sealed, r.version FROM tim_replica r WHERE r.slot >= ? AND r.slot < ? \
+            AND (SELECT u.bytes FROM tim_remote_usage u WHERE u.slot = r.slot AND u.subject = r.conversation \
+            AND u.item = ?) IS NULL ORDER BY r.slot";
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let range = transaction.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
+                let range = transaction.first_slots(&REPLICA, range, PAGE_ROWS).await?;
+                let mut values = range.values();
+                values.push(COUNTED.to_vec().into());
+                let what = summary("SELECT", REPLICA.name);
+                let rows = transaction.rows(what, text, values).await?;
+                let stored = rows
+                    .iter()
+                    .filter_map(|row| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok());
+                let ids: Vec<ConversationId> = stored.map(|stored| stored.conversation).collect();
+                Ok((transaction, (ids, range.until)))
+            })
+        })
+        .await
+    }
+
+    /// Charges a piece of a conversation's uncounted events to their origins. Returns `after` for the next call, or `None` at the
+    /// end. Every node must have stopped writing uncounted events.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn count_older_events(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        after: Option<[u8; 16]>,
+    ) -> Result<Option<[u8; 16]>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Write)
+                    .await?;
+                let next = transaction.count_older_events(conversation, after).await?;
+                Ok((transaction, next))
+            })
+        })
+        .await
+    }
+
+    fn record_key(&self, record: &RemoteRecord) -> Key {
+        let keys = self.keys();
+        let (subject, kind, address) = match record {
+            RemoteRecord::Participant(id, address) => (keys.conversation(id), "participant", address),
+            RemoteRecord::KeyRecord(address) => (keys.account(&address.account()), "key record", address),
+            RemoteRecord::Profile(address) => (keys.account(&address.account()), "profile", address),
+        };
+        Key(
+            record.slot(),
+            subject,
+            keys.usage_item(&subject, kind, &address.0),
+        )
+    }
+}
+
+impl Transaction {
+    /// Applies the changes. The caller holds the conversations' locks.
+    pub(crate) async fn write_usage(&mut self, changes: UsageChanges) -> Result<(), StoreError> {
+        let mut rows = BTreeMap::new();
+        for ((slot, subject, payer), bytes) in changes.0 {
+            let encoded =
+                postcard::to_stdvec(&payer).map_err(|_| self.database.undecodable(&REMOTE_USAGE))?;
+            let item = self.database.keys().usage_item(&subject, "events", &encoded);
+            rows.insert(Key(slot, subject, item), (Some(payer), bytes));
+        }
+        self.write_usage_rows(rows, i64::saturating_add).await
+    }
+
+    /// `combine` takes the stored bytes and the given ones.
+    async fn write_usage_rows(
+        &mut self,
+        rows: BTreeMap<Key, (Option<Payer>, i64)>,
+        combine: fn(i64, i64) -> i64,
+    ) -> Result<(), StoreError> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let keys = rows.keys().map(Key::cells).collect();
+        let stored = self.lock_in_order(&REMOTE_USAGE, keys).await?;
+        let (mut new, mut changed) = (Vec::new(), Vec::new());
+        for (key, (payer, bytes)) in rows {
+            let mut row = key.cells();
+            let before = stored.get(&row);
+            let number = |column: usize| before.map_or(0, |row| row[column].as_number());
+            let sealed = self
+                .database
+                .encrypt(place(&REMOTE_USAGE, &[&key.1, &key.2]), &payer)?;
+            row.extend([
+                Cell::Number(combine(number(BYTES), bytes).max(0)),
+                Cell::Bytes(sealed),
+                Cell::Number(number(VERSION) + 1),
+            ]);
+            match before {
+                None => new.push(row),
+                Some(_) => changed.push(row),
+            }
+        }
+        self.insert_new(&REMOTE_USAGE, new).await?;
+        self.upsert(&REMOTE_USAGE, changed).await
+    }
+
+    async fn remote_usage(&mut self, epoch: Epoch, from: Slot) -> Result<UsagePage, StoreError> {
+        let range = self.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
+        let range = self.first_slots(&REMOTE_USAGE, range, PAGE_ROWS).await?;
+        let range = self.first_slots(&PEER, range, 10 * PAGE_ROWS).await?;
+        let error = |error| self.database.error(error);
+        let text = "SELECT COUNT(*) FROM tim_peer WHERE slot >= ? AND slot < ?";
+        let rows = self
+            .rows(summary("SELECT", PEER.name), text, range.values())
+            .await?;
+        let clusters = rows.first().map_or(Ok(0), |row| read::number(row, 0));
+        let mut usage = vec![(None, clusters.map_err(error)? * CLUSTER_BYTES)];
+        let text = "SELECT subject, item, bytes, sealed FROM tim_remote_usage WHERE slot >= ? AND slot < ? AND bytes > 0";
+        let what = summary("SELECT", REMOTE_USAGE.name);
+        for row in self.rows(what, text, range.values()).await? {
+            let (subject, item) = (
+                read::key(&row, 0).map_err(error)?,
+                read::key(&row, 1).map_err(error)?,
+            );
+            let sealed = row.try_get_by_index(3).map_err(error)?;
+            let payer: Result<Option<Payer>, _> = self
+                .database
+                .decrypt(place(&REMOTE_USAGE, &[&subject, &item]), sealed);
+            usage.push((payer.unwrap_or(None), read::number(&row, 2).map_err(error)?));
+        }
+        let until = range.until;
+        Ok(UsagePage { usage, until })
+    }
+
+    async fn count_older_events(
+        &mut self,
+        conversation: &ConversationId,
+        after: Option<RowKey>,
+    ) -> Result<Option<RowKey>, StoreError> {
+        let (Some(identity), Some(_)) = (
+            self.database.federation(),
+            self.lock_conversation(conversation).await?,
+        ) else {
+            return Ok(None);
+        };
+        let mut values = self.conversation_key(conversation);
+        values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
+        let condition = "slot = ? AND conversation = ? AND event > ?";
+        let piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
+        let last = piece
+            .rows
+            .last()
+            .and_then(|row| row[2].as_bytes().try_into().ok());
+        let (mut changes, mut rows) = (UsageChanges::default(), Vec::new());
+        for mut event in piece
+            .rows
+            .iter()
+            .filter_map(|row| self.database.signed_row(row).ok())
+        {
+            let origin = event.transfer.stored_header().ok().map(|header| header.origin);
+            if event.charged_to.is_none() && origin != Some(identity.cluster()) {
+                (event.charged_to, event.version) = (origin, event.version + 1);
+                changes.charge(&event, 0);
+                rows.push(self.database.signed_event_row(&event)?);
+            }
+        }
+        self.upsert(&SIGNED_EVENT, rows).await?;
+        self.write_usage(changes).await?;
+        if !piece.last {
+            return Ok(last);
+        }
+        let (slot, subject) = self.database.key_of(conversation);
+        let marker = BTreeMap::from([(Key(slot, subject, COUNTED), (None, 0))]);
+        self.write_usage_rows(marker, |_, new| new).await?;
+        Ok(None)
+    }
+}

@@ -1,0 +1,231 @@
+//! Disk quotas, retention and the repair of cursors between clusters.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::administered::make_token;
+use crate::support::federation::test_peer::{TestPeer, shipment};
+use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::http;
+use serde_json::Value;
+use std::time::Duration;
+use tim_catalogue::node::{PEER_STORAGE_FULL, REMOTE_STORAGE_FULL};
+use tim_federation::{Body, Scope};
+use tim_proto::border::v1::shipment_result::Status;
+use tim_wire::extension::hosting;
+use tim_wire::structs::operation::NORMAL;
+
+const ALICE: Master = Master(1);
+const BOB: Master = Master(2);
+const CAROL: Master = Master(3);
+const DELTA: usize = 3;
+const ACCOUNT_BYTES: u64 = 84 << 10;
+
+fn retention(entries: u32) -> String {
+    format!("[storage.retention]\nentries_per_conversation_max = {entries}\ninterval_seconds = 1\n")
+}
+
+async fn usage(net: &Federation, token: &str) -> Value {
+    let (port, bearer) = (net[ALPHA].nodes[0].admin_port, format!("Bearer {token}"));
+    let (route, headers) = (
+        ("GET", "/api/v1/federation/storage"),
+        [("Authorization", bearer.as_str())],
+    );
+    let (_, body) = http::request_with(port, route, &headers, b"").await.unwrap();
+    serde_json::from_slice(&body).unwrap()
+}
+
+async fn add_standby(net: &Federation, (first, second): (usize, usize), master: Master) -> Owner {
+    let mut standby = Owner::register(net, second, "standby").await;
+    let join = standby.join_request(master, 2, &[net.id(first), net.id(second)]);
+    standby.client.call(join).await;
+    standby.until_state(Some(hosting::ACTIVE)).await;
+    standby
+}
+
+async fn deliver(sender: &mut User, recipient: &mut User, chat: &str, text: &str) {
+    sender.send(chat, text).await;
+    recipient
+        .message_where(|message| ciphertext(message) == text)
+        .await;
+}
+
+/// Returns the clusters, the ID of Alice's owner, and the two of Bob's messages that wait.
+async fn exceed_quota() -> (Federation, String, Vec<String>) {
+    let (mut net, (token, lines)) = (Federation::prepare(&[1, 1]), make_token("read", "read"));
+    let file = net[ALPHA].directory.path().join("administrators.toml");
+    std::fs::write(&file, lines).unwrap();
+    net[ALPHA].extra = format!("[admin]\ntokens_file = {file:?}\n");
+    net.configure(ALPHA, |site| {
+        site.limits = format!("stored_bytes_per_account = {ACCOUNT_BYTES}")
+    });
+    net.run_all().await;
+    let (owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let ((_, mut bob), (_, mut carol)) = (
+        join(&net, BETA, "bob", BOB).await,
+        join(&net, BETA, "carol", CAROL).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    befriend(&mut alice, &mut carol).await;
+    eventually("quotas are enforced", async || {
+        usage(&net, &token).await["enforced"] == true
+    })
+    .await;
+
+    // Three of them fit beside Bob's key record.
+    let (address, texts) = (
+        alice.id.clone(),
+        ["1", "2", "3", "4", "5"].map(|digit| digit.repeat(8_000)),
+    );
+    for text in &texts {
+        bob.send(&address, text).await;
+    }
+    for (site, cause) in [(ALPHA, &REMOTE_STORAGE_FULL), (BETA, &PEER_STORAGE_FULL)] {
+        eventually(cause.code, async || net[site].log(0).contains(cause.code)).await;
+    }
+    deliver(&mut carol, &mut alice, &address, "same host").await;
+    deliver(
+        &mut alice,
+        &mut bob,
+        &BOB.address().to_string(),
+        "other direction",
+    )
+    .await;
+    for text in &texts[..3] {
+        assert!(ciphertext(&alice.receive().await) == *text);
+    }
+    alice.client.ping().await;
+    let series = "tim_federation_storage_refused_total{tim_federation_quota=\"account\"}";
+    net[ALPHA]
+        .until(0, "/metrics", "refused", |_, body| body.contains(series))
+        .await;
+
+    net.restart(ALPHA).await;
+    eventually("measured", async || usage(&net, &token).await["enforced"] == true).await;
+    let largest = usage(&net, &token).await["accounts"][0].take();
+    assert_eq!(largest["account"], bob.id);
+    assert!(
+        (4 * 16_000..=ACCOUNT_BYTES).contains(&largest["bytes"].as_u64().unwrap()),
+        "{largest}"
+    );
+    let (_, metrics) = http::get(net[ALPHA].nodes[0].admin_port, "/metrics")
+        .await
+        .unwrap();
+    let gauge = format!(
+        "tim_federation_storage_usage_bytes{{tim_federation_quota=\"account\"}} {}",
+        largest["bytes"]
+    );
+    assert!(metrics.contains(&gauge) && !metrics.contains(&bob.id), "{gauge}");
+    (net, owner.id, texts[3..].to_vec())
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_over_its_quota_waits_alone() {
+    Box::pin(exceed_quota()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_waiting_events_arrive_once_retention_frees_space() {
+    let (mut net, owner, texts) = Box::pin(exceed_quota()).await;
+    net[ALPHA].extra += &retention(2);
+    net[ALPHA].write_configs();
+    net.restart(ALPHA).await;
+    let mut alice = Owner::log_in(&net, ALPHA, ("alice", &owner))
+        .await
+        .open("phone")
+        .await;
+    for text in &texts {
+        alice.message_where(|message| ciphertext(message) == *text).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
+    let mut net = Federation::prepare(&[1, 1, 1, 1]);
+    for site in [ALPHA, BETA] {
+        net[site].extra = retention(1);
+        net[site].write_configs();
+    }
+    net.run_all().await;
+    let ((_, mut alice), (_, mut bob)) = (
+        join(&net, ALPHA, "alice", ALICE).await,
+        join(&net, BETA, "bob", BOB).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    let (room, to_bob) = (alice.create_room().await, bob.id.clone());
+    alice.pull(&room, &mut bob).await;
+    for (chat, reply_to) in [(&to_bob, alice.id.clone()), (&room, room.clone())] {
+        deliver(&mut alice, &mut bob, chat, "expired").await;
+        deliver(&mut bob, &mut alice, &reply_to, "expired too").await;
+        deliver(&mut alice, &mut bob, chat, "kept").await;
+        eventually("expiry", async || {
+            alice.history(chat).await == ["kept"] && bob.history(&reply_to).await == ["kept"]
+        })
+        .await;
+    }
+
+    // Bob's host cannot prove that Alice's message in the room has expired.
+    net.cut(ALPHA, GAMMA);
+    let mut standby = add_standby(&net, (BETA, GAMMA), BOB).await.open("laptop").await;
+    for chat in [&alice.id, &room] {
+        assert_eq!(standby.history(chat).await, ["kept"]);
+    }
+    net.heal(ALPHA, GAMMA);
+
+    let (_, mut carol) = join(&net, DELTA, "carol", CAROL).await;
+    befriend(&mut alice, &mut carol).await;
+    alice.pull(&room, &mut carol).await;
+    deliver(&mut carol, &mut standby, &room, "new").await;
+    assert!(
+        !carol
+            .history(&room)
+            .await
+            .iter()
+            .any(|text| text.starts_with("expired"))
+    );
+
+    let peer = TestPeer::connect(&net, ALPHA, 2).await;
+    let heads = peer.befriend(Master(4), &mut alice).await;
+    let mut withheld = peer.sign(
+        peer.draft(Master(4), Scope::Direct(ALICE.address()), &heads)
+            .message("text"),
+    );
+    withheld.transfer.body = Body::Expired(None);
+    let result = peer.ship(shipment(&[&withheld])).await;
+    assert!(
+        result.status() == Status::Refused && result.reason.contains("no proof"),
+        "{result:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_restored_host_fetches_cursors_from_the_other_host() {
+    let mut net = Federation::start(&[1, 1]).await;
+    let ((owner, mut alice), (_, mut bob)) = (
+        join(&net, ALPHA, "alice", ALICE).await,
+        join(&net, BETA, "bob", BOB).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    let mut standby = add_standby(&net, (ALPHA, BETA), ALICE).await;
+    alice.client.close().await;
+    let (backup, mut alice) = (net.backup(ALPHA), standby.open("phone").await);
+    deliver(&mut bob, &mut alice, &ALICE.address().to_string(), "confirmed").await;
+    alice.client.ping().await;
+    alice.client.close().await;
+    net[BETA].advance(Duration::from_secs(3)).await;
+    net.nothing_owed().await;
+
+    net.restore(ALPHA, &backup);
+    net.run(ALPHA).await;
+    net[ALPHA].advance(Duration::from_secs(15)).await;
+    let mut alice = Owner::log_in(&net, ALPHA, ("alice", &owner.id))
+        .await
+        .open("phone")
+        .await;
+    assert_eq!(alice.history(&bob.id).await, ["confirmed"]);
+    assert!(
+        alice.inbox.iter().all(|message| message.od_type != NORMAL),
+        "{:?}",
+        alice.inbox
+    );
+}
