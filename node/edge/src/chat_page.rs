@@ -252,7 +252,8 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
                     let data_centers = edge.runtime.data_centers.iter();
                     let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
                     let urls = members.map(|member| member.client_url);
-                    let policy = policy_with(urls, mailbox_sources(file, &asked));
+                    let has_mailboxes = edge.runtime.config.mailboxes.enabled;
+                    let policy = policy_with(urls, mailbox_sources(file, &asked, has_mailboxes));
                     response
                         .headers_mut()
                         .insert(header::CONTENT_SECURITY_POLICY, policy);
@@ -266,14 +267,16 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
 /// Returns the sources that the document needs for private contacts, whose mailboxes can be on any cluster.
 ///
 /// Only a page that was itself requested on loopback may connect there without TLS.
-fn mailbox_sources(file: &File, asked: &HeaderMap) -> &'static str {
+fn mailbox_sources(file: &File, asked: &HeaderMap, has_mailboxes: bool) -> &'static str {
+    if file.content_type != HTML || !has_mailboxes {
+        return "";
+    }
     let authority = asked
         .get(header::HOST)
         .and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    match (file.content_type, authority.as_ref().map(Authority::host)) {
-        (HTML, Some("127.0.0.1" | "localhost")) => " wss: ws://127.0.0.1:* ws://localhost:*",
-        (HTML, _) => " wss:",
-        _ => "",
+    match authority.as_ref().map(Authority::host) {
+        Some("127.0.0.1" | "localhost") => " wss: ws://127.0.0.1:* ws://localhost:*",
+        _ => " wss:",
     }
 }
 
@@ -356,7 +359,8 @@ mod tests {
     fn only_a_page_on_loopback_may_reach_mailboxes_without_tls() {
         let sources = |host| {
             let asked = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
-            mailbox_sources(&FILES[0], &asked)
+            assert_eq!(mailbox_sources(&FILES[0], &asked, false), "");
+            mailbox_sources(&FILES[0], &asked, true)
         };
         assert_eq!(
             sources("localhost:5080"),
@@ -371,6 +375,17 @@ mod tests {
     fn compacting_keeps_code_and_line_numbers() {
         let script = "// a\n/** b */\n  /**\n   * c\n   */\n  /** d */ e(/* f */ \"//\");\n  *g() {}\n";
         assert_eq!(compact(script), "\n\n\n\n\n e(/* f */ \"//\");\n*g() {}\n");
+    }
+
+    #[test]
+    fn no_template_literal_spans_lines() {
+        for file in FILES.iter().filter(|file| file.content_type == SCRIPT) {
+            for line in String::from_utf8_lossy(&file.served()).lines() {
+                // The pattern of inline code is a string.
+                let is_closed = line.matches('`').count().is_multiple_of(2) || line.contains("(?<code>");
+                assert!(is_closed, "{}: {line}", file.path);
+            }
+        }
     }
 
     #[test]
