@@ -72,7 +72,7 @@ test("private contacts invite, chat, edit, revoke and block, and their logins ne
   const [alice, bob] = [await open(LOGIN), await open(LOGIN)];
   const sockets = recordFrames(alice);
   await Promise.all([register(alice, "alice"), register(bob, "bob")]);
-  expect(alice.requests.filter((url) => /private|mailbox|wasm/.test(url))).toEqual([]);
+  expect(alice.requests.filter((url) => /private|mailbox|e2ee/.test(url))).toEqual([]);
   const name = "<b>Bob</b>";
   const { invitation } = await inviteFirst(alice, name);
   await alice.shows(".restriction", "You can write once your invitation is accepted.");
@@ -174,6 +174,7 @@ test("full_ a second device catches up, and a message written offline arrives on
   await reload(second);
   await expect(second.at(".messages .text")).toHaveText(["first", "second", "third", "fourth"]);
 
+  await choose(alice, "Bob");
   await confirmInDetails(alice, "Block");
   await second.shows(".restriction", "This private contact does not exist any more.");
   await expect(second.at(".messages > li")).toHaveCount(0);
@@ -207,6 +208,7 @@ test.describe("on two clusters", () => {
     await receives(bob, "and back");
     await review(bob, "chat");
     await press(bob, "Back to chats");
+    await expect(bob.at(".badge")).toHaveCount(0);
     await say(alice, "unread");
     await bob.shows(".badge", "1 unread");
     await review(bob, "list");

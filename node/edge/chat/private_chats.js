@@ -128,7 +128,7 @@ export class PrivateChats {
   async markRead(conversation, mid) {
     const { messages } = await this.#log(contactOf(conversation));
     const hasLater = messages.slice(mid).some(({ own, revoked }) => !own && !revoked);
-    if (!hasLater && this.find(conversation)?.unread) await this.contacts.markRead(contactOf(conversation));
+    if (!hasLater && this.find(conversation)) await this.contacts.markRead(contactOf(conversation));
   }
 
   /**
