@@ -184,7 +184,7 @@ async fn retiring_with_a_lost_file() -> (Deployment, Alice, [Sent; 2]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn retirement_waits_for_earlier_files_and_names_what_stops_them() {
+async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
     let (mut sites, mut alice, [kept, lost]) = retiring_with_a_lost_file().await;
     alice.revoke(&lost).await;
     sites.until_peer(WEST, EAST, "Retired").await;

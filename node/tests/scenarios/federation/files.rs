@@ -15,7 +15,7 @@ use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Command, TimMessage};
 
 const ALICE: Master = Master(1);
-/// A copy of it takes three steps.
+/// A copy of it takes three steps. Like ciphertext, its bytes must not read as protobuf fields, which links limit.
 const LARGE: usize = 4_500_000;
 
 struct Sent {
@@ -110,7 +110,7 @@ async fn until_stalled(owner: &mut Owner, text: &str) -> (Option<i32>, Option<i3
 }
 
 #[tokio::test(start_paused = true)]
-async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
+async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let quota = format!("quota_bytes = {}", 2 * LARGE + 1_000);
     let gamma = TestCluster::prepare(1, &["d0"]).steady().with_attachments(&quota);
     let (mut net, mut old, [mut alice, mut bob], token) = Box::pin(prepare(gamma)).await;
@@ -135,7 +135,7 @@ async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let transferred = net.traffic(GAMMA, ALPHA).len();
     assert!((LARGE..LARGE + (1 << 20)).contains(&transferred), "{transferred}");
 
-    let revoked = send(&net[ALPHA], &mut alice, &bob.id, vec![8; LARGE]).await;
+    let revoked = send(&net[ALPHA], &mut alice, &bob.id, vec![15; LARGE]).await;
     until_copying(&net[GAMMA]).await;
     revoke(&mut alice, &bob.id, &revoked).await;
     for site in [ALPHA, GAMMA] {
@@ -143,7 +143,7 @@ async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     }
 
     net.heal(ALPHA, GAMMA);
-    let excess = send(&net[ALPHA], &mut alice, &bob.id, vec![9; LARGE + 1_000]).await;
+    let excess = send(&net[ALPHA], &mut alice, &bob.id, vec![23; LARGE + 1_000]).await;
     leave(&net, &mut old).await;
     let advice = format!("message {} to {} exceeds", excess.mid.unwrap(), bob.id);
     assert_eq!(until_stalled(&mut old, &advice).await, (Some(2), Some(3)));
@@ -174,7 +174,7 @@ async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn move_to_a_host_without_a_store_says_so_and_can_be_forced() {
+async fn full_move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let gamma = TestCluster::prepare(1, &["d0"]).steady();
     let (net, mut old, [mut alice, bob], _) = Box::pin(prepare(gamma)).await;
     send(&net[ALPHA], &mut alice, &bob.id, vec![1; 10]).await;
