@@ -1,6 +1,7 @@
 //! Starting one node: its files and its process.
 
 use crate::directory::ClusterDirectory;
+use crate::exposure;
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Life, Ports};
 use crate::port;
@@ -42,6 +43,7 @@ pub struct Launcher {
     further_configuration: Vec<PathBuf>,
     certificates: BTreeMap<ListenerName, PathBuf>,
     placement: Placement,
+    is_public: bool,
 }
 
 impl Launcher {
@@ -60,6 +62,7 @@ impl Launcher {
             further_configuration: Vec::new(),
             certificates: BTreeMap::new(),
             placement: Placement::default(),
+            is_public: false,
         }
     }
 
@@ -76,6 +79,11 @@ impl Launcher {
     /// Sets the reserved ports and the data centres' addresses for new processes.
     pub fn use_placement(&mut self, placement: Placement) {
         self.placement = placement;
+    }
+
+    /// Sets whether new processes open their [public listeners](exposure::public_listeners) to other machines.
+    pub fn use_public(&mut self, is_public: bool) {
+        self.is_public = is_public;
     }
 
     /// The program that nodes run.
@@ -119,11 +127,12 @@ impl Launcher {
         seeds: Vec<String>,
     ) -> Result<String, LaunchError> {
         let folder = self.directory.node(node);
+        let address = |name, port| exposure::address(cluster, name, port, self.is_public);
         let surroundings = Surroundings {
-            client: port::loopback(ports.client),
+            client: address(ListenerName::Client, ports.client),
             admin: port::loopback(ports.admin),
-            border: port::loopback(ports.border.unwrap_or(0)),
-            directory: port::loopback(ports.directory.unwrap_or(0)),
+            border: address(ListenerName::Border, ports.border.unwrap_or(0)),
+            directory: address(ListenerName::Directory, ports.directory.unwrap_or(0)),
             peer: port::loopback(ports.peer),
             seeds,
             data_directory: folder.volume(),
@@ -143,7 +152,7 @@ impl Launcher {
                 advertise_host: "127.0.0.1".into(),
             }),
         };
-        let mut cluster = for_this_machine(cluster);
+        let mut cluster = for_this_machine(cluster, self.is_public);
         cluster.spec.data_center.clone_from(&self.placement.data_center);
         render(&cluster, &surroundings).map_err(LaunchError::Refused)
     }
@@ -206,7 +215,7 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         node: None,
     };
     // Only validated, never connected to.
-    let cluster = with_endpoints(&for_this_machine(cluster), |_| Endpoints {
+    let cluster = with_endpoints(&for_this_machine(cluster, false), |_| Endpoints {
         border: port::loopback(1).to_string(),
         client: port::loopback(1).to_string(),
     });
@@ -226,16 +235,15 @@ pub fn program_identity(program: &Path) -> String {
     format!("{}@{}", program.display(), written.unwrap_or_default())
 }
 
-/// What the same spec means on one machine: no load balancer has to notice that a node leaves, people read the logs, and all
-/// clients have one address, among them load tests that register thousands of accounts.
-fn for_this_machine(cluster: &TimCluster) -> TimCluster {
+/// What the same spec means on one machine: no load balancer has to notice that a node leaves, and people read the logs. Unless
+/// it is public, all clients have one address, among them load tests that register thousands of accounts.
+fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
     let inline = &mut cluster.spec.config.inline;
-    for (section, key, value) in [
-        ("telemetry", "log_json", json!(false)),
-        ("limits", "registrations_per_address_per_minute", json!(0)),
-    ] {
+    let plain_logs = ("telemetry", "log_json", json!(false));
+    let no_limit = (!is_public).then(|| ("limits", "registrations_per_address_per_minute", json!(0)));
+    for (section, key, value) in [plain_logs].into_iter().chain(no_limit) {
         let section = inline.entry(section).or_insert_with(|| json!({}));
         if let Some(section) = section.as_object_mut() {
             section.entry(key).or_insert(value);

@@ -14,6 +14,7 @@ pub mod databases;
 pub mod directory;
 pub mod documents;
 pub mod event;
+pub mod exposure;
 mod federation;
 pub mod file;
 mod inline;

@@ -66,6 +66,8 @@ pub struct Settings {
     pub program: PathBuf,
     /// What `--port` insists on for clients of the first node.
     pub client_port: Option<u16>,
+    /// The value of `--public`.
+    pub is_public: bool,
     /// The user's files, watched.
     pub source: Option<Source>,
 }
@@ -156,20 +158,24 @@ impl Supervisor {
         let store = ObjectStore::new(settings.directory.objects());
         let cluster: TimCluster = store.get(&settings.cluster)?.ok_or(SupervisorError::Gone)?;
         let trust = TrustFiles::new(directory.clone(), cluster.cluster_id());
-        let launcher = Launcher::new(
+        let mut launcher = Launcher::new(
             directory.clone(),
             trust.clone(),
             settings.program.clone(),
             settings.client_port,
         );
+        launcher.use_public(settings.is_public);
         let runner = Runner::adopt(&settings.cluster, directory.clone(), launcher)?;
         runner
             .check_declared_ports(&cluster)
             .map_err(SupervisorError::Refused)?;
         let now = Instant::now();
+        let watch = |source| SourceWatcher::new(source, settings.is_public);
+        // As part of the image, it replaces adopted nodes that listen on other addresses.
+        let exposure = if settings.is_public { "+public" } else { "" };
         Ok(Self {
-            source: settings.source.clone().map(SourceWatcher::new),
-            image: program_identity(&settings.program),
+            source: settings.source.clone().map(watch),
+            image: program_identity(&settings.program) + exposure,
             settings,
             directory,
             store,

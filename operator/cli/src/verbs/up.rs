@@ -23,6 +23,7 @@ use tim_catalogue::command_line;
 use tim_local::directory::{LocalDirectory, RESERVED_NAMES};
 use tim_local::documents::{Loaded, ReplicasOverride, Source, SourceError};
 use tim_local::event::EVENTS_MAX;
+use tim_local::exposure;
 use tim_local::file::{FileError, Readers, create_folder, write_if_changed};
 use tim_local::lock::{Holder, LockError, SupervisorLock};
 use tim_local::objects::ObjectStore;
@@ -168,6 +169,9 @@ fn load(files: &[PathBuf], arguments: &UpArguments) -> Outcome<Vec<(Source, Load
             let observed = format!("the cluster name \"{name}\" is reserved in .tim; choose another name");
             return Err(Failure::new(&command_line::NAMES_COLLIDE, observed));
         }
+        if arguments.public {
+            exposure::check(&loaded.cluster).map_err(Failure::from_report)?;
+        }
         let replicas = arguments.replicas.map(|wanted| ReplicasOverride {
             wanted,
             file: Some(std::mem::replace(&mut loaded.cluster.spec.replicas, wanted)),
@@ -284,6 +288,7 @@ impl Start<'_> {
             cluster: self.cluster.clone(),
             program: self.program.clone(),
             client_port: self.port,
+            is_public: self.arguments.public,
             source: Some(self.source.clone()),
         };
         let (events, mut told) = mpsc::channel(EVENTS_MAX);
@@ -343,6 +348,12 @@ impl Start<'_> {
         block::lines(&seen, &self.block_context())
             .iter()
             .for_each(|line| self.terminal.result(line));
+        if self.arguments.public {
+            let open = exposure::public_listeners(&seen.cluster);
+            let names: Vec<&str> = open.iter().map(|name| name.as_str()).collect();
+            self.terminal
+                .result(format!("Listeners open to other machines: {}.", names.join(", ")));
+        }
         Ok(())
     }
 

@@ -65,3 +65,12 @@ fn the_configuration_is_one_that_nodes_accept() {
     let registrations = config.limits.registrations_per_address_per_minute;
     assert_eq!(registrations, 0, "everybody has one address");
 }
+
+#[test]
+fn public_cluster_keeps_the_registration_rate_limit() {
+    let lifts_limit = |is_public| {
+        let cluster = for_this_machine(&cluster(), is_public);
+        cluster.spec.config.inline.contains_key("limits")
+    };
+    assert!(lifts_limit(false) && !lifts_limit(true));
+}

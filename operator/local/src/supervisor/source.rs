@@ -13,6 +13,7 @@ const SETTLE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(super) struct SourceWatcher {
     source: Source,
+    is_public: bool,
     seen: Vec<Option<(SystemTime, u64)>>,
     changed: Option<Instant>,
     applied: bool,
@@ -20,10 +21,11 @@ pub(super) struct SourceWatcher {
 
 impl SourceWatcher {
     /// Begins with the files as they are: they have been applied.
-    pub(super) fn new(source: Source) -> Self {
+    pub(super) fn new(source: Source, is_public: bool) -> Self {
         let seen = source.fingerprint();
         Self {
             source,
+            is_public,
             seen,
             changed: None,
             applied: false,
@@ -50,6 +52,9 @@ impl SourceWatcher {
 
     fn apply(&mut self, directory: &LocalDirectory) -> Result<Option<Event>, SourceError> {
         let loaded = self.source.load()?;
+        if self.is_public {
+            crate::exposure::check(&loaded.cluster).map_err(SourceError::Refused)?;
+        }
         loaded.check_keys(directory)?;
         let applied = loaded.apply(&ObjectStore::new(directory.objects()), &self.source)?;
         if applied.cluster.changes.is_empty() {

@@ -118,6 +118,9 @@ fn arguments(start: &Start<'_>, global: &Global, fresh: bool) -> Vec<String> {
     if fresh {
         arguments.extend(["--fresh".to_owned(), "--yes".to_owned()]);
     }
+    if start.arguments.public {
+        arguments.push("--public".to_owned());
+    }
     if let Some(port) = start.port {
         arguments.extend(["--port".to_owned(), port.to_string()]);
     }
