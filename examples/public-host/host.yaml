@@ -1,0 +1,23 @@
+# A public federated host on one machine, for `tim up --public`. See docs/how-to/run-a-public-host.md.
+apiVersion: timcluster.io/v1alpha1
+kind: TimCluster
+metadata:
+  name: host
+spec:
+  listeners:
+  - {name: client, port: 443, tls: true, certificateSecretRef: {name: host-tls}}
+  - {name: admin, port: 5082} # Always on loopback.
+  - {name: border, port: 5084}
+  - {name: directory, port: 5085}
+  federation:
+    network: example # Only hosts with the same name connect. It cannot be changed later.
+    bootstrap: [] # To join a network: [{address: /dns/HOST/tcp/5085/p2p/ID}]
+    advertise:
+      border: chat.example:5084
+      directory: chat.example:5085
+      clientUrl: wss://chat.example:443/tim
+  config:
+    inline:
+      sessions: {per_account_max: 10}
+      rooms: {invitations_need_consent: true}
+      limits: {registrations_per_address_per_minute: 10}
