@@ -69,10 +69,18 @@ impl Record {
             cell.windows(KEY_BYTES).filter(|window| {
                 let is_binary =
                     cell.len() == KEY_BYTES || window.iter().filter(|byte| !byte.is_ascii()).count() >= 5;
-                is_binary && BTreeSet::from_iter(*window).len() >= 12
+                is_binary && distinct(window) >= 12
             })
         })
     }
+}
+
+fn distinct(bytes: &[u8]) -> u32 {
+    let mut seen = [0_u128; 2];
+    for byte in bytes {
+        seen[usize::from(byte >> 7)] |= 1 << (byte & 127);
+    }
+    seen[0].count_ones() + seen[1].count_ones()
 }
 
 /// The forms in which a user or a mailbox can appear.
