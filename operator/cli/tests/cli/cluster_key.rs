@@ -5,11 +5,6 @@
 use crate::common::{Place, await_that, ensure_node_program, kill};
 
 const REFUSED: i32 = 5;
-const MANIFEST: &str = "apiVersion: timcluster.io/v1alpha1
-kind: TimCluster
-metadata: {name: chat}
-spec: {replicas: 2, federation: {network: example}}
-";
 
 /// Runs a command that must end with `code`, and returns its output and errors.
 #[track_caller]
@@ -67,8 +62,11 @@ fn key_file_is_rotated_only_with_its_root_key() {
 #[test]
 fn full_local_cluster_rotates_its_key_and_follows_its_directory() {
     ensure_node_program();
-    let place = Place::empty();
-    std::fs::write(place.folder.path().join("chat.yaml"), MANIFEST).unwrap();
+    let place = Place::with_example();
+    place.edit(
+        "  replicas: 3\n",
+        "  replicas: 2\n  federation: {network: example}\n",
+    );
     let port = tim_test_support::free_port().unwrap();
     run(&place, &format!("up chat.yaml --detach --port {port}"), 0);
     place.await_healthy(2);
