@@ -23,6 +23,7 @@ from benchmarks.growth import cost, growth, scale_out
 from benchmarks.idle import idle
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
+from benchmarks.private_contacts import private_contacts
 from benchmarks.push import push
 from benchmarks.repartition import repartition
 from benchmarks.rotation import rotation
@@ -240,6 +241,7 @@ def parse() -> argparse.Namespace:
     part.add_argument("--streams", type=positive, default=1_000)
     part.add_argument("--rate", type=positive, default=30, help="pieces/s of each stream")
     part.add_argument("--writers", nargs="+", choices=["http", "websocket"], default=["http", "websocket"])
+    part.add_argument("--timed-every", type=positive, default=10, help="time the pieces of every Nth reader")
     part = parts.add_parser("encryption", parents=[cli], help="send, read and export encrypted messages")
     part.set_defaults(part=encryption)
     part.add_argument("--workloads", nargs="+", choices=["targets", "export"], default=["targets", "export"])
@@ -247,6 +249,14 @@ def parse() -> argparse.Namespace:
     part.add_argument("--messages", type=positive, default=20_000, help="in the history that a new device reads")
     part.add_argument("--members", type=positive, default=1_000, help="of the encrypted room, 2 to 1,000")
     part.add_argument("--exported", nargs="+", type=positive, default=[10_000, 100_000], help="messages per export")
+    part = parts.add_parser("private-contacts", parents=[cli], help="compare mailboxes with ordinary messages")
+    part.set_defaults(part=private_contacts)
+    part.add_argument("--database", choices=DATABASES, default="sqlite")
+    part.add_argument("--pairs", type=positive, default=256)
+    part.add_argument("--window", type=positive, default=1, help="messages in flight per pair")
+    part.add_argument("--rate", type=positive, default=1_000, help="messages/s of the latency measurement")
+    part.add_argument("--seconds", type=positive, default=4, help="of each measurement")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     return parser.parse_args()
 
 

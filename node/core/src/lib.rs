@@ -43,6 +43,7 @@ pub mod home;
 pub mod homes;
 pub mod id;
 pub mod inbox;
+pub mod mailbox;
 pub mod map;
 pub mod mutation;
 pub mod placement;

@@ -21,6 +21,7 @@ mod error;
 mod friend_requests;
 pub mod history;
 mod listing;
+pub mod mailboxes;
 mod mentions;
 mod messaging;
 pub mod messenger;

@@ -5,6 +5,7 @@ use crate::attachments::Attachments;
 use crate::audience::Audiences;
 use crate::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
+use crate::mailboxes::Mailboxes;
 use crate::online_news::OnlineNews;
 use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
@@ -33,6 +34,7 @@ pub struct Service {
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) signals: Signals,
+    pub mailboxes: Arc<Mailboxes>,
     pub(crate) streamed: Arc<OpenStreams>,
     pub(crate) search_limits: SearchLimits,
     pub(crate) open_requests: OpenRequests,
@@ -50,6 +52,7 @@ impl Service {
             throttle: Arc::new(Throttle::new(&runtime.config)),
             send_hook: SendHook::start(&runtime),
             network,
+            mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
             streamed: Arc::default(),
             search_limits: SearchLimits::new(&runtime.config.search),
             runtime,

@@ -109,6 +109,7 @@ fn serve_peers(node: &Arc<Layers>, server: PeerServer, supervisor: &mut Supervis
     .add_service(streams::service(node.streams.clone(), Arc::clone(&node.metrics)))
     .add_service(node_control::service(Arc::clone(node)))
     .add_service(crate::overview::service(Arc::clone(node)))
+    .add_service(tim_node_service::mailboxes::peer_service(&node.service.mailboxes))
     .add_service(node.control.service());
     if let Some(link) = &node.border {
         routes = link.border().add_peer_service(routes);
@@ -241,6 +242,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &m
     supervisor.run("retention", in_phase(node, Phase::replicates, retention));
     let sweep = attachments::sweep::run(Arc::clone(&node.service.attachments));
     supervisor.run("attachments", Box::pin(sweep));
+    supervisor.run("mailboxes", Arc::clone(&node.service.mailboxes).run());
     let accounts = || Arc::clone(&node.service.accounts);
     supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
     supervisor.run("revocations", revocation::follow(accounts()));

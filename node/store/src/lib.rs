@@ -34,6 +34,7 @@ pub mod inbox;
 mod level;
 mod live;
 pub mod load;
+pub mod mailbox;
 mod member_state;
 pub mod migration;
 pub mod outbox;

@@ -138,11 +138,14 @@ mod federation {
     mod direct;
     mod directory;
     mod encrypted;
+    mod files;
     mod flood;
+    mod keys;
     mod lying_peer;
     mod moving;
     mod outages;
     mod rooms;
+    mod storage;
     mod transient;
 }
 
@@ -155,8 +158,10 @@ mod messenger {
     mod lifecycle;
     mod lists;
     mod messages;
+    mod room_state;
     mod rooms;
     mod streamed;
+    mod uploads;
 }
 
 mod privacy {
@@ -165,6 +170,8 @@ mod privacy {
     mod erasure;
     mod keys;
     mod libolm;
+    mod mailboxes;
+    mod private_contacts;
     mod push;
     mod rotation;
 }

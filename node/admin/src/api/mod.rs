@@ -22,6 +22,8 @@ mod conversations;
 mod deletions;
 mod devices;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod federation;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod import;
@@ -156,6 +158,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         conversations::search,
         streamed_messages::write,
         attachments::copy,
+        federation::storage,
         cluster::overview,
     ),
     components(schemas(problem::Document)),
@@ -202,6 +205,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
     Router::new()
         .route("/openapi.json", get(described))
         .route("/cluster", get(cluster::overview))
+        .route("/federation/storage", get(federation::storage))
         .route("/accounts", post(accounts::register).get(accounts::find))
         .route("/accounts/{account}", delete(deletions::delete))
         .route("/accounts/import", post(import::import))

@@ -124,7 +124,7 @@ impl Service {
                 }
                 response.founder = Some(room.founder.to_string());
                 response.member_list = databases.member_list(&conversation).await?.map(|list| list.list);
-                // Clients drop from the signed list whoever is missing here, so an invitee could not read after accepting.
+                // Clients drop any account that is missing here from the signed list, so an invitee could not read after accepting.
                 databases
                     .room_accounts(id, &[Standing::MEMBER, Standing::INVITED])
                     .await?

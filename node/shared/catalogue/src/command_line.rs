@@ -375,6 +375,30 @@ pub static KEY_FILE_DIFFERS: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A private contact could not be added or used.
+pub static PRIVATE_CONTACT_FAILED: Cause = Cause {
+    code: "TIM-L142",
+    name: "private_contact_failed",
+    reason: "PrivateContactFailed",
+    what: "A private contact could not be added or used.",
+    why: "The invitation is used, expired or damaged, the contact is unknown, or a cluster refused the mailbox request.",
+    meaning: "Your other contacts are unchanged.",
+    remedy: "ask the contact for a new invitation, or fix the reported cause",
+    severity: Severity::Stays,
+};
+
+/// The federation key was not rotated.
+pub static CLUSTER_KEY_NOT_ROTATED: Cause = Cause {
+    code: "TIM-L143",
+    name: "cluster_key_not_rotated",
+    reason: "ClusterKeyNotRotated",
+    what: "The federation key was not rotated.",
+    why: "The cluster is not federated, not running or below feature level 3, its key file is damaged, or the root key is not that of its first rotation.",
+    meaning: "The cluster's key is unchanged.",
+    remedy: "correct the cause, and run tim rotate federation-key again",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -408,4 +432,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &NODES_NOT_QUERIED,
     &BACKUP_PROCESS_FAILED,
     &KEY_FILE_DIFFERS,
+    &PRIVATE_CONTACT_FAILED,
+    &CLUSTER_KEY_NOT_ROTATED,
 ];

@@ -662,6 +662,78 @@ pub static PUSH_SUBJECT_RESERVED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A disk quota for data from other clusters is reached.
+pub static REMOTE_STORAGE_FULL: Cause = Cause {
+    code: "TIM-N182",
+    name: "remote_storage_full",
+    reason: "RemoteStorageFull",
+    what: "A disk quota for data from other clusters is reached.",
+    why: "The sending account, its cluster or all other clusters together have stored as much here as `federation.limits` allows.",
+    meaning: "The sender keeps its events and retries. Local chat continues.",
+    remedy: "find the account or cluster with `GET /api/v1/federation/storage`; then raise `federation.limits.stored_bytes_*`, set `storage.retention`, or add the cluster to `federation.deny`",
+    severity: Severity::Retried,
+};
+
+/// Another cluster refuses events because of its disk quota.
+pub static PEER_STORAGE_FULL: Cause = Cause {
+    code: "TIM-N183",
+    name: "peer_storage_full",
+    reason: "PeerStorageFull",
+    what: "Another cluster refuses events because of its disk quota.",
+    why: "A local user or this cluster has stored as much there as that cluster allows.",
+    meaning: "The events stay stored here and are retried. Later events of the same conversations wait too.",
+    remedy: "ask the other cluster's administrator to raise `federation.limits.stored_bytes_*` or to set `storage.retention`",
+    severity: Severity::Retried,
+};
+
+/// Another cluster's link was refused, because it did not prove that cluster's newest key.
+pub static CLUSTER_KEY_REFUSED: Cause = Cause {
+    code: "TIM-N184",
+    name: "cluster_key_refused",
+    reason: "ClusterKeyRefused",
+    what: "Another cluster's link was refused, because it did not prove that cluster's newest key.",
+    why: "The cluster has rotated its key, and the caller has an older one or one from another root key. It is a node whose key file is outdated, or a thief.",
+    meaning: "Nothing was exchanged on the link. Changes for that cluster are retried.",
+    remedy: "if it lasts, tell that cluster's administrator; if they name another root key, add it to federation.root_keys",
+    severity: Severity::Retried,
+};
+
+/// The node's federation key file does not hold the cluster's newest key.
+pub static CLUSTER_KEY_OUTDATED: Cause = Cause {
+    code: "TIM-N185",
+    name: "cluster_key_outdated",
+    reason: "ClusterKeyOutdated",
+    what: "The node's federation key file does not hold the cluster's newest key.",
+    why: "A rotation has not reached this node yet, or the file was restored from an older backup or belongs to another cluster or root key.",
+    meaning: "Local chat works. Other clusters refuse the links of a node that started with this file.",
+    remedy: "put the newest cluster.key into federation.key_file on every node, or run tim rotate federation-key again with the same root key",
+    severity: Severity::Stays,
+};
+
+/// Attachments cannot be copied from another data centre.
+pub static ATTACHMENT_COPY_STALLED: Cause = Cause {
+    code: "TIM-N186",
+    name: "attachment_copy_stalled",
+    reason: "AttachmentCopyStalled",
+    what: "Attachments cannot be copied from another data centre.",
+    why: "This data centre has no attachment store, its store fails, or the peer cannot read a file.",
+    meaning: "Downloads of these files work only while a data centre that has them is reachable, and the peer's retirement waits.",
+    remedy: "configure or repair the attachment store that the message names; restore a lost file from a backup; to retire the peer without the files, stop its nodes",
+    severity: Severity::Stays,
+};
+
+/// A data centre is being retired.
+pub static DATA_CENTER_RETIRING: Cause = Cause {
+    code: "TIM-N187",
+    name: "data_center_retiring",
+    reason: "DataCenterRetiring",
+    what: "A data centre is being retired.",
+    why: "It is marked as retired, and this data centre is copying or checking its attachments.",
+    meaning: "It replicates as before. The retirement takes effect once its files are here, or after it has been unreachable for up to 10 minutes.",
+    remedy: "keep it running until it is shown as Retired; to retire it without its files, stop its nodes",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -719,4 +791,10 @@ pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_LIKE_ACCOUNT,
     &REDIS_RESETS,
     &PUSH_SUBJECT_RESERVED,
+    &REMOTE_STORAGE_FULL,
+    &PEER_STORAGE_FULL,
+    &CLUSTER_KEY_REFUSED,
+    &CLUSTER_KEY_OUTDATED,
+    &ATTACHMENT_COPY_STALLED,
+    &DATA_CENTER_RETIRING,
 ];

@@ -188,9 +188,9 @@ pub static UPLOAD_INCOMPLETE: Cause = Cause {
     name: "upload_incomplete",
     reason: "UploadIncomplete",
     what: "An upload did not complete.",
-    why: "The content was shorter than the declared size, the connection failed, or the client stalled.",
-    meaning: "The partial file is deleted, and its quota is released.",
-    remedy: "start a new upload",
+    why: "The content was shorter than the declared size, the connection failed, the client stalled, or the offset was wrong.",
+    meaning: "After a PATCH, the content so far is kept. After a PUT, it is deleted and its quota is released.",
+    remedy: "query the offset with HEAD and send the rest; after a PUT, start a new upload",
     severity: Severity::Retried,
 };
 
@@ -386,6 +386,126 @@ pub static INVITATION_INVALID: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// This cluster does not offer mailboxes.
+pub static MAILBOXES_DISABLED: Cause = Cause {
+    code: "TIM-P133",
+    name: "mailboxes_disabled",
+    reason: "MailboxesDisabled",
+    what: "This cluster does not offer mailboxes.",
+    why: "Mailboxes are switched off, or the cluster has not reached feature level 3.",
+    meaning: "Private contacts cannot be used here. Other chat is not affected.",
+    remedy: "set mailboxes.enabled to true, and finish upgrading all nodes",
+    severity: Severity::Stays,
+};
+
+/// The key may not use this mailbox.
+pub static MAILBOX_DENIED: Cause = Cause {
+    code: "TIM-P134",
+    name: "mailbox_denied",
+    reason: "MailboxDenied",
+    what: "The key may not use this mailbox.",
+    why: "The key is not one that the operation accepts, or the connection is logged in.",
+    meaning: "Nothing was read or changed.",
+    remedy: "use the mailbox's read key, or for put its write key, on a connection without a login",
+    severity: Severity::Stays,
+};
+
+/// The mailbox does not exist.
+pub static MAILBOX_NOT_FOUND: Cause = Cause {
+    code: "TIM-P135",
+    name: "mailbox_not_found",
+    reason: "MailboxNotFound",
+    what: "The mailbox does not exist.",
+    why: "It was never created on this cluster, was deleted long ago, or has not reached this data centre yet.",
+    meaning: "Nothing was read or changed.",
+    remedy: "check the cluster and retry later, or ask for a new invitation",
+    severity: Severity::Stays,
+};
+
+/// The mailbox was deleted.
+pub static MAILBOX_DELETED: Cause = Cause {
+    code: "TIM-P136",
+    name: "mailbox_deleted",
+    reason: "MailboxDeleted",
+    what: "The mailbox was deleted.",
+    why: "Its reader deleted it, or did not fetch it for mailboxes.idle_days.",
+    meaning: "Its entries are gone, and it cannot be created again.",
+    remedy: "ask for a new invitation",
+    severity: Severity::Stays,
+};
+
+/// The mailbox is full.
+pub static MAILBOX_FULL: Cause = Cause {
+    code: "TIM-P137",
+    name: "mailbox_full",
+    reason: "MailboxFull",
+    what: "The mailbox is full.",
+    why: "It has reached mailboxes.bytes_max or mailboxes.entries_max.",
+    meaning: "The entry was not stored.",
+    remedy: "send it again after the reader has been online",
+    severity: Severity::Stays,
+};
+
+/// The invitation has been used.
+pub static MAILBOX_INVITATION_USED: Cause = Cause {
+    code: "TIM-P138",
+    name: "mailbox_invitation_used",
+    reason: "MailboxInvitationUsed",
+    what: "The invitation has been used.",
+    why: "An invitation works once, and somebody has accepted this one.",
+    meaning: "Nothing was stored.",
+    remedy: "ask for a new invitation",
+    severity: Severity::Stays,
+};
+
+/// The invitation has expired.
+pub static MAILBOX_INVITATION_EXPIRED: Cause = Cause {
+    code: "TIM-P139",
+    name: "mailbox_invitation_expired",
+    reason: "MailboxInvitationExpired",
+    what: "The invitation has expired.",
+    why: "Nobody accepted it in time.",
+    meaning: "Nothing was stored.",
+    remedy: "ask for a new invitation",
+    severity: Severity::Stays,
+};
+
+/// The mailbox token is not valid.
+pub static MAILBOX_TOKEN_INVALID: Cause = Cause {
+    code: "TIM-P140",
+    name: "mailbox_token_invalid",
+    reason: "MailboxTokenInvalid",
+    what: "The mailbox token is not valid.",
+    why: "It has expired, or was issued for another mailbox or by another cluster.",
+    meaning: "The mailbox was not created.",
+    remedy: "get a new token with mailboxTokens",
+    severity: Severity::Stays,
+};
+
+/// The account has used its mailbox tokens for today.
+pub static MAILBOX_QUOTA: Cause = Cause {
+    code: "TIM-P141",
+    name: "mailbox_quota",
+    reason: "MailboxQuota",
+    what: "The account has used its mailbox tokens for today.",
+    why: "An account gets mailboxes.tokens_per_day tokens each day.",
+    meaning: "No token was issued. Existing mailboxes are not affected.",
+    remedy: "ask for fewer tokens, or retry after midnight UTC",
+    severity: Severity::Stays,
+};
+
+/// An address's attachments cannot be copied to its other host.
+pub static ADDRESS_FILES_STALLED: Cause = Cause {
+    code: "TIM-P142",
+    name: "address_files_stalled",
+    reason: "AddressFilesStalled",
+    what: "An address's attachments cannot be copied to its other host.",
+    why: "The other host is unreachable, runs an older version, has no attachment store or no quota left, or a file is lost or damaged.",
+    meaning: "The files are on one host only, and a move away from that host waits.",
+    remedy: "follow the advice in the message; to move without these files, run tim network join --only on the other host",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_SUPPORTED,
@@ -420,4 +540,14 @@ pub(crate) static ALL: &[&Cause] = &[
     &HOOK_UNAVAILABLE,
     &STREAM_INTERRUPTED,
     &INVITATION_INVALID,
+    &MAILBOXES_DISABLED,
+    &MAILBOX_DENIED,
+    &MAILBOX_NOT_FOUND,
+    &MAILBOX_DELETED,
+    &MAILBOX_FULL,
+    &MAILBOX_INVITATION_USED,
+    &MAILBOX_INVITATION_EXPIRED,
+    &MAILBOX_TOKEN_INVALID,
+    &MAILBOX_QUOTA,
+    &ADDRESS_FILES_STALLED,
 ];

@@ -17,6 +17,7 @@ mod limits;
 mod listeners;
 mod load;
 mod login_callback;
+mod mailboxes;
 mod membership;
 mod partitioning;
 pub mod pod;
@@ -56,6 +57,7 @@ pub use limits::Limits;
 pub use listeners::{CertificateFiles, Listener, Listeners, ServerApi};
 pub use load::{LoadError, environment_prefix, load, merge};
 pub use login_callback::LoginCallback;
+pub use mailboxes::Mailboxes;
 pub use membership::Membership;
 pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
 pub use presence::{Presence, Redis};
@@ -113,6 +115,8 @@ pub struct NodeConfig {
     pub search: Search,
     /// Messages that grow piece by piece.
     pub streamed_messages: StreamedMessages,
+    /// Mailboxes, which carry the messages of private contacts.
+    pub mailboxes: Mailboxes,
     /// Admin API.
     pub admin: Admin,
     /// Event delivery to webhook endpoints.
@@ -157,6 +161,7 @@ impl NodeConfig {
         self.rooms.validate()?;
         self.search.validate()?;
         self.streamed_messages.validate()?;
+        self.mailboxes.validate()?;
         self.admin.validate()?;
         self.webhooks.validate()?;
         self.send_hook.validate()?;

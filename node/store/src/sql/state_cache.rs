@@ -1,4 +1,4 @@
-//! The last known state of direct conversations. It may be stale: whoever uses a state compares it with the row.
+//! The last known state of direct conversations. It may be stale: each use compares it with the row.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

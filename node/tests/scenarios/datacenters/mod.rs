@@ -4,6 +4,8 @@
 
 mod accounts;
 mod failover;
+mod files;
+mod invitation_links;
 mod link;
 mod repair;
 mod replication;

@@ -4,6 +4,7 @@ mod clients;
 mod cluster;
 mod datacenters;
 mod delivery;
+mod mailboxes;
 mod send_hook;
 mod storage;
 
@@ -11,11 +12,13 @@ pub use clients::*;
 pub use cluster::*;
 pub use datacenters::*;
 pub use delivery::*;
+pub use mailboxes::*;
 pub use send_hook::*;
 pub use storage::*;
 
 use super::Metric;
 use super::federation::*;
+use super::remote_storage::*;
 
 /// All metrics.
 pub static METRICS: &[&Metric] = &[
@@ -24,6 +27,12 @@ pub static METRICS: &[&Metric] = &[
     &SESSION_UNREGISTERED_COUNT,
     &LOGIN_DURATION,
     &REQUEST_DURATION,
+    &MAILBOX_CONNECTION_COUNT,
+    &MAILBOX_SUBSCRIPTION_COUNT,
+    &FEDERATION_KEYS_REFUSED,
+    &ATTACHMENT_COPY_QUEUED,
+    &ATTACHMENT_COPY_ATTEMPTS,
+    &ATTACHMENT_COPY_MISSING,
     &STREAMED_COUNT,
     &STREAMED_ENDED,
     &PASSWORD_CHECKED,
@@ -43,6 +52,10 @@ pub static METRICS: &[&Metric] = &[
     &FEDERATION_BACKLOG_AGE,
     &FEDERATION_BLOCKED,
     &FEDERATION_EXPIRED,
+    &FEDERATION_STORAGE_USAGE,
+    &FEDERATION_STORAGE_LIMIT,
+    &FEDERATION_STORAGE_REFUSED,
+    &FEDERATION_STORAGE_REFUSED_BY_PEER,
     &FEDERATION_EVENTS_SENT,
     &FEDERATION_EVENTS_RECEIVED,
     &FEDERATION_HOSTING_TASKS,
