@@ -174,8 +174,10 @@ impl Local {
             };
             let queued = [largest.undelivered.as_slice(), &largest.uncopied].concat();
             let is_queued = |id: &str| queued.iter().any(|queued| queued == id);
+            // With many contacts even the largest history is small, and must keep its newest messages.
+            let wanted = EVICTION_BYTES.min(*bytes / 8);
             // The queues have a limit of their own.
-            *bytes = match largest.history.evict(EVICTION_BYTES, &is_queued) {
+            *bytes = match largest.history.evict(wanted, &is_queued) {
                 0 => 0,
                 freed => *bytes - freed,
             };

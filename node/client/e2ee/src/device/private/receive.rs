@@ -119,9 +119,14 @@ impl<H: MailboxHost> Device<H> {
     async fn replace_if_lost(&mut self, contact: &str, inbox: &Inbox, error: Error) -> Result<(), Error> {
         let deleted = error.has_cause(mailbox::DELETED);
         // A new mailbox may not have reached this data centre.
-        let is_missing = error.has_cause(mailbox::NOT_FOUND)
-            && self.host.now_ms() > inbox.created_ms.saturating_add(DAY_MS);
-        if !(deleted || (is_missing && self.pairing(contact)?.is_current(inbox))) {
+        let pairing = self.pairing(contact)?;
+        // An invitation's mailbox cannot be replaced, and a guest may have written to it elsewhere.
+        let expected_until = match pairing.peer {
+            Some(_) => inbox.created_ms.saturating_add(DAY_MS),
+            None => pairing.expires_ms.saturating_add(OVERLAP_MS_MAX),
+        };
+        let is_missing = error.has_cause(mailbox::NOT_FOUND) && self.host.now_ms() > expected_until;
+        if !(deleted || (is_missing && pairing.is_current(inbox))) {
             return Err(error);
         }
         self.read_identity().await?;
@@ -269,12 +274,14 @@ impl<H: MailboxHost> Device<H> {
     }
 
     fn apply_card(&mut self, contact: &str, inbox: &Inbox, card: &Card, envelope: &Envelope) {
+        let now_ms = self.host.now_ms();
         let (Some(peer), Ok(pairing)) = (card.peer(&envelope.signer), self.pairing_mut(contact)) else {
             return;
         };
         let before = pairing.clone();
-        // Only the invitation's mailbox admits a new identity.
-        if card.writer.is_some() && inbox.id == pairing.pair {
+        // Only the invitation's mailbox admits a new identity. The guest's removed devices keep its write key, so that ends.
+        let is_open = pairing.peer.is_none() || now_ms <= pairing.expires_ms.saturating_add(2 * DAY_MS);
+        if card.writer.is_some() && inbox.id == pairing.pair && is_open {
             pairing.add_inbox(&Inbox {
                 writer: card.writer,
                 ..inbox.clone()

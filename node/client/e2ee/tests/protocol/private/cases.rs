@@ -219,6 +219,34 @@ fn second_guest_in_a_cut_off_data_centre_ends_the_contact() {
 }
 
 #[test]
+fn late_card_of_another_identity_does_not_end_the_contact() {
+    let mut it = pair();
+    it.network.cluster(0).is_split = true;
+    let mut carol = Phone::new(&it.network, "CAROL", 1);
+    run(carol.device.private_accept(&it.invitation, "")).unwrap();
+    it.network.advance(10 * DAY_MS);
+    it.alice.poll(&it.to_bob);
+    it.bob.send(&it.to_alice, "still here");
+    it.alice.poll(&it.to_bob);
+    assert_eq!(it.alice.texts(&it.to_bob), ["still here"]);
+}
+
+#[test]
+fn invitation_survives_a_data_centre_that_lacks_its_mailbox() {
+    let network = Network::new();
+    let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
+    let invitation = run(alice.device.private_invite("")).unwrap();
+    network.advance(2 * DAY_MS);
+    let mailboxes = std::mem::take(&mut network.cluster(0).mailboxes);
+    run(alice.device.private_poll(&invitation.contact)).ok();
+    network.cluster(0).mailboxes = mailboxes;
+    let contact = run(bob.device.private_accept(&invitation.text, "")).unwrap();
+    bob.send(&contact, "hello");
+    alice.poll(&invitation.contact);
+    assert_eq!(alice.texts(&invitation.contact), ["hello"]);
+}
+
+#[test]
 fn entries_have_three_sizes_and_a_limit() {
     let Pair {
         network,
