@@ -20,4 +20,5 @@ spec:
     inline:
       sessions: {per_account_max: 10}
       rooms: {invitations_need_consent: true}
+      mailboxes: {tokens_per_day: 16, bytes_max: 4194304} # An account can add their product each day.
       limits: {registrations_per_address_per_minute: 10}

@@ -88,7 +88,7 @@ impl Place {
         })
     }
 
-    /// Reserves a turn for one request, which counts `cost` times for the node. Returns how long it must wait.
+    /// Reserves a turn for one request, which counts `cost` times for the address and the node. Returns how long it must wait.
     pub(super) fn reserve(&mut self, cost: u32) -> Duration {
         let (runtime, admission, now) = (&self.mailboxes.runtime, &self.mailboxes.admission, clock::now());
         let config = &runtime.config.mailboxes;
@@ -102,7 +102,7 @@ impl Place {
                 reserve(
                     &mut address.lock(),
                     config.requests_per_address_per_second,
-                    1,
+                    cost,
                     now,
                 ),
                 "mailboxes.requests_per_address_per_second",

@@ -65,6 +65,8 @@ pub struct Client<T> {
     proofs: Proofs,
     subscriptions: Subscriptions,
     held: Option<Held<T>>,
+    /// A subscription's read counts as a request, and the next one waits for this.
+    read_turn: Option<Pin<Box<Sleep>>>,
     running: FuturesUnordered<BoxFuture<'static, Done<T>>>,
     leaving: Fuse<BoxFuture<'static, ()>>,
     /// How many more reads may start. Their pages must fit in the half of the send queue that `may_read` keeps free.
@@ -82,6 +84,7 @@ impl<T: Send + 'static> Client<T> {
             proofs: Proofs::new(),
             subscriptions: Subscriptions::new(),
             held: None,
+            read_turn: None,
             running: FuturesUnordered::new(),
             leaving: until_draining(Arc::clone(&mailboxes.runtime)).fuse(),
             free_reads: (free_bytes / PAGE_FRAME_BYTES).clamp(1, READS_MAX),
@@ -100,11 +103,14 @@ impl<T: Send + 'static> Client<T> {
             _ => Request::parse(&request).map(Some),
         });
         let valid = request.as_ref().ok().and_then(Option::as_ref);
-        let wait = self
-            .place
-            .reserve(valid.map_or(1, |request| self.proofs.cost(request)));
-        let turn = (!wait.is_zero()).then(|| Box::pin(tokio::time::sleep(wait)));
+        let turn = self.reserve(valid.map_or(1, |request| self.proofs.cost(request)));
         self.held = Some(Held { tag, request, turn });
+    }
+
+    /// Counts work against the rate limits. Returns its wait, if any.
+    fn reserve(&mut self, cost: u32) -> Option<Pin<Box<Sleep>>> {
+        let wait = self.place.reserve(cost);
+        (!wait.is_zero()).then(|| Box::pin(tokio::time::sleep(wait)))
     }
 
     /// Returns the next thing to send. Unless `may_read`, it starts nothing that yields a page.
@@ -117,8 +123,10 @@ impl<T: Send + 'static> Client<T> {
             self.subscriptions.poll(context);
             while may_read
                 && self.free_reads > 0
+                && (self.read_turn.as_mut()).is_none_or(|turn| turn.poll_unpin(context).is_ready())
                 && let Some((ticket, position)) = self.subscriptions.next_due()
             {
+                self.read_turn = self.reserve(1);
                 let page = self.read(ticket.id, position.clone());
                 self.running
                     .push(page.map(move |page| Done::Read(ticket, position, page)).boxed());

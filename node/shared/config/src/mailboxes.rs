@@ -28,9 +28,9 @@ pub struct Mailboxes {
     pub subscriptions_per_node_max: u32,
     /// Rate limit and burst size for one connection. Faster requests wait. 0 disables the limit.
     pub requests_per_second: u32,
-    /// The same for one client address on one node.
+    /// The same for one client address on one node. A signature check counts as 3 more requests, and a token check as 8.
     pub requests_per_address_per_second: u32,
-    /// The same for one node. A signature check counts as 3 more requests, and a token check as 8.
+    /// The same for one node, counted in the same way.
     pub requests_per_node_per_second: u32,
 }
 
