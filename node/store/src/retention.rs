@@ -367,12 +367,7 @@ impl Transaction {
         let error = |error| self.database.error(error);
         let accounts = row.try_get_by_index::<i64>(0).map_err(error)?;
         let lowest = row.try_get_by_index::<Option<i64>>(1).map_err(error)?;
-        // The devices of a remote address confirm at its own host.
-        let all = if candidate.is_direct && !candidate.is_signed {
-            2
-        } else {
-            1
-        };
+        let all = if candidate.is_direct { 2 } else { 1 };
         Ok(lowest
             .filter(|_| accounts >= all)
             .map_or(0, |lowest| lowest.max(0) as u64))
