@@ -319,7 +319,10 @@ impl Commit<'_> {
                     self.logged.erased.insert(erased);
                 }
             }
-            Some(Class::Content) if !entry.kind.has_content() && event.erased.is_none() => {
+            // An erased or expired event says nothing about the others of its group.
+            Some(Class::Content)
+                if !entry.kind.has_content() && matches!(event.transfer.body, Body::Present(_)) =>
+            {
                 self.additions.late.insert(group);
             }
             _ => {}
