@@ -43,8 +43,16 @@ impl Tally {
     fn cause(&self, peer: &str, is_retiring: bool) -> Option<Report> {
         let missing = self.missing;
         let Some((obstacle, message)) = self.stalled else {
-            let count = missing + self.without_message;
-            let observed = format!("the retirement of {peer} waits for {count} attachments");
+            let observed = match (missing, self.without_message) {
+                (0, count @ 1..) => format!(
+                    "the retirement of {peer} waits for the messages of {count} attachments; if it owes nothing, \
+                     they have expired here, so stop it to finish"
+                ),
+                (_, count) => format!(
+                    "the retirement of {peer} waits for {} attachments",
+                    missing + count
+                ),
+            };
             return is_retiring.then(|| Report::new(&DATA_CENTER_RETIRING, observed));
         };
         let reason = match obstacle {
