@@ -631,12 +631,27 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
 
     for crashes in [false, true] {
-        let socket = partial_upload(&mut alice, port, &id, 12_000_000).await;
-        eventually("the upload has begun", async || s3.contents().unwrap() == (0, 1)).await;
+        let socket = Box::pin(settled_upload(&cluster, &mut alice, &id)).await;
+        assert_eq!(s3.contents().unwrap(), (0, 1));
         if crashes {
             crash_and_restart_later(&mut cluster).await;
         }
         drop(socket);
         eventually("the upload is aborted", async || s3.contents().unwrap() == (0, 0)).await;
     }
+}
+
+/// Returns a partial upload once the node has read all that was sent. No part is then in flight, which S3 may store after an abort.
+async fn settled_upload(cluster: &TestCluster, client: &mut Raw, own_id: &str) -> TcpStream {
+    const SENT: usize = 12_000_000;
+    let received = async || -> usize {
+        let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+        let is_received = |line: &&str| line.starts_with("tim_attachment_io") && line.contains("receive");
+        let line = metrics.lines().find(is_received).unwrap();
+        line.rsplit(' ').next().unwrap().parse().unwrap()
+    };
+    let before = received().await;
+    let socket = partial_upload(client, cluster.nodes[0].client_port, own_id, SENT).await;
+    eventually("the node has read it", async || received().await == before + SENT).await;
+    socket
 }
