@@ -56,7 +56,12 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Expressions with a mark and no code: file, part of the expression, and why that is right.
-const NEED_NONE: [(&str, &str, &str); 46] = [
+const NEED_NONE: [(&str, &str, &str); 47] = [
+    (
+        "node/edge/src/attachments/tus.rs",
+        "StatusCode::",
+        "the route adds the body, with the code of an invalid field",
+    ),
     (
         "node/edge/src/attachments.rs",
         "StatusCode::",
