@@ -1,6 +1,6 @@
 //! Rotation of a cluster's key.
 //!
-//! A cluster's ID stays its first key, the *identity key*. An offline *root key* certifies a *link key*, which the cluster
+//! A cluster's ID stays its first key, the *identity key*. An offline *root key* certifies a *signing key*, which the cluster
 //! then proves on every link. A peer pins the first root key that it sees, and accepts only that key's newest certificate.
 
 mod file;
@@ -16,9 +16,9 @@ pub use file::{KeyFile, KeyFileError};
 
 const PROOF_PURPOSE: &str = "link";
 
-/// A root key's statement that a link key acts for a cluster.
+/// A root key's statement that a signing key acts for a cluster.
 ///
-/// It has the format of a host record, with the root key as the address, and the cluster ID and the link key as the hosts.
+/// It has the format of a host record, with the root key as the address, and the cluster ID and the signing key as the hosts.
 /// The directory's peers therefore store it whatever their version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyCertificate {
@@ -29,7 +29,7 @@ pub struct KeyCertificate {
 /// Why a link is refused although its peer has the cluster's identity key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyRefusal {
-    /// It has proved no link key, or a replaced one.
+    /// It has proved no signing key, or a replaced one.
     #[error("its key has been replaced")]
     Replaced,
     /// Its certificate is not from the pinned root key.
@@ -46,7 +46,7 @@ impl KeyCertificate {
     /// Signs a certificate.
     ///
     /// # Errors
-    /// If the link key is the identity key.
+    /// If the signing key is the identity key.
     pub fn issue(
         network: Network<'_>,
         root: &dyn Signer,
@@ -76,7 +76,7 @@ impl KeyCertificate {
     pub fn of(cluster: ClusterId, record: Signed<HostRecord>) -> Result<Self, Error> {
         match record.hosts[..] {
             [first, key] if first == cluster => Ok(Self { record, key }),
-            _ => Err(Error::Record("expected the cluster ID and a link key")),
+            _ => Err(Error::Record("expected the cluster ID and a signing key")),
         }
     }
 
@@ -92,7 +92,7 @@ impl KeyCertificate {
         ClusterId(self.record.address.0)
     }
 
-    /// Returns the public link key.
+    /// Returns the public signing key.
     #[must_use]
     pub fn key(&self) -> ClusterId {
         self.key
@@ -118,7 +118,7 @@ impl KeyCertificate {
         newest.cloned()
     }
 
-    /// Decides whether a peer that has proved the link key of `presented` acts for its cluster.
+    /// Decides whether a peer that has proved the signing key of `presented` acts for its cluster.
     ///
     /// # Errors
     /// If it is not the result of [`Self::newest`], or is missing although a root key is configured.
@@ -137,7 +137,7 @@ impl KeyCertificate {
         }
     }
 
-    /// Returns the key that signs a cluster's record: its link key once it has one.
+    /// Returns the key that signs a cluster's record: its signing key once it has one.
     #[must_use]
     pub fn signer(cluster: ClusterId, newest: Option<&Self>) -> ClusterId {
         newest.map_or(cluster, Self::key)
@@ -153,7 +153,7 @@ impl Signed<ClusterRecord> {
     }
 }
 
-/// What a link key signs on each connection.
+/// What a signing key signs on each connection.
 #[derive(Serialize, Deserialize)]
 struct Proof {
     binding: [u8; 32],
@@ -161,7 +161,7 @@ struct Proof {
     record: Bytes,
 }
 
-/// A link key whose possession a peer has proved.
+/// A signing key whose possession a peer has proved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyProof {
     /// The key's certificate.

@@ -25,7 +25,7 @@ pub struct Peer {
     pub record: Option<Signed<ClusterRecord>>,
     /// Whether it hosts a contact of a local address, and therefore has a quota of its own.
     pub is_known: bool,
-    /// The newest certificate of its link key, which pins its root key. Set it only from feature level 3 on.
+    /// The newest certificate of its signing key, which pins its root key. Set it only from feature level 3 on.
     pub key: Option<KeyCertificate>,
 }
 

@@ -35,7 +35,7 @@ pub struct Settings {
     pub private_networks: Vec<&'static str>,
     /// Whether the border and the bootstrap peers are named `localhost` instead of `127.0.0.1`.
     pub uses_dns: bool,
-    /// Whether other clusters connect through the proxy, which has no link keys, or to the first node.
+    /// Whether other clusters connect through the proxy, which has no signing keys, or to the first node.
     pub uses_proxy: bool,
     /// Pairs of a cluster and its root key.
     pub root_keys: Vec<(ClusterId, ClusterId)>,
@@ -337,7 +337,7 @@ impl Federation {
         self.dial_as(&Identity::new(NETWORK, &seed)?, site).await
     }
 
-    /// As [`Self::dial`], for a cluster that may have a link key.
+    /// As [`Self::dial`], for a cluster that may have a signing key.
     pub async fn dial_as(&self, identity: &Identity, site: usize) -> io::Result<Channel> {
         let port = self[site].nodes[self.running(site)[0]].border_port;
         let stream = TcpStream::connect(("127.0.0.1", port)).await?;

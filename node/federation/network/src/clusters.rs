@@ -66,7 +66,7 @@ impl Network {
         Ok(self.runtime.databases.peer(&cluster).boxed().await?.record)
     }
 
-    /// Takes the record that a cluster presents. Empty bytes are ignored, and so is the record of its identity key once it has a link key.
+    /// Takes the record that a cluster presents. Empty bytes are ignored, and so is the record of its identity key once it has a signing key.
     pub async fn learn_cluster(&self, cluster: ClusterId, bytes: &[u8]) -> Result<(), Error> {
         if bytes.is_empty() || cluster == self.id() {
             return Ok(());

@@ -1,17 +1,16 @@
 //! The cluster's key, and mutual TLS with it.
 //!
 //! Each side presents a self-signed certificate. Only its Ed25519 key counts, and the handshake proves possession of it.
-//! The ALPN protocol name carries the protocol version and the network name. If both sides know link keys, they then
+//! The ALPN protocol name carries the protocol version and the network name. If both sides know signing keys, they then
 //! exchange the proofs of theirs.
 
-mod link_key;
+mod signing_key;
 
-pub(crate) use link_key::LinkKey;
-pub use link_key::Remote;
+pub use signing_key::Remote;
+pub(crate) use signing_key::SigningKey;
 
 use crate::PROTOCOL_VERSION;
 use aws_lc_rs::signature::Ed25519KeyPair;
-use link_key::Bindings;
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature};
@@ -20,6 +19,7 @@ use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName};
 use rustls::{ConnectionCommon, ServerConfig, SignatureScheme};
+use signing_key::Bindings;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -35,8 +35,8 @@ use zeroize::Zeroizing;
 const KEY_INFO_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
-/// Follows the version in the ALPN protocol of clusters that know link keys.
-const LINK_KEYS: &str = "+key";
+/// Follows the version in the ALPN protocol of clusters that know signing keys.
+const SIGNING_KEYS: &str = "+key";
 const OTHER_NETWORK: &str = "it has another network name or protocol version";
 
 /// A cluster's identity in one network.
@@ -45,7 +45,7 @@ pub struct Identity {
     pub(crate) id: ClusterId,
     pub(crate) key: Arc<Ed25519Key>,
     pub(crate) directory_key: Keypair,
-    pub(crate) link_key: Mutex<Option<Arc<LinkKey>>>,
+    pub(crate) signing_key: Mutex<Option<Arc<SigningKey>>>,
     /// The cluster's record, once a directory node has signed one.
     pub(crate) record: Mutex<Option<Signed<ClusterRecord>>>,
     /// The ALPN protocols in order of preference.
@@ -59,15 +59,15 @@ pub struct Identity {
 impl Identity {
     /// Reads the keys from a key file.
     pub fn load(network: &str, path: &Path) -> Result<Self, Report> {
-        let (file, link_key) = read_key_file(scheme(network), path)?;
+        let (file, signing_key) = read_key_file(scheme(network), path)?;
         let identity = Self::new(network, file.identity_seed()).map_err(|error| unreadable(path, &error))?;
-        *identity.link_key.lock() = link_key.map(Arc::new);
+        *identity.signing_key.lock() = signing_key.map(Arc::new);
         Ok(identity)
     }
 
-    /// Returns an identity without a link key.
+    /// Returns an identity without a signing key.
     pub fn new(network: &str, seed: &[u8; 32]) -> io::Result<Self> {
-        let protocols = vec![protocol(network, LINK_KEYS), protocol(network, "")];
+        let protocols = vec![protocol(network, SIGNING_KEYS), protocol(network, "")];
         Self::with_protocols(network, seed, protocols)
     }
 
@@ -97,7 +97,7 @@ impl Identity {
             id: ClusterId(key.public_key()),
             key,
             directory_key: Keypair::ed25519_from_bytes(*seed).map_err(io::Error::other)?,
-            link_key: Mutex::default(),
+            signing_key: Mutex::default(),
             record: Mutex::default(),
             protocols,
             certificate,
@@ -145,7 +145,7 @@ impl Identity {
         Ok((remote, stream))
     }
 
-    /// Returns `None` if the negotiated protocol has no link keys.
+    /// Returns `None` if the negotiated protocol has no signing keys.
     fn bindings<D>(
         &self,
         connection: &ConnectionCommon<D>,
@@ -154,8 +154,8 @@ impl Identity {
         let negotiated = connection
             .alpn_protocol()
             .ok_or_else(|| io::Error::other(OTHER_NETWORK))?;
-        let has_link_keys = negotiated == protocol(&self.network, LINK_KEYS);
-        has_link_keys
+        let has_signing_keys = negotiated == protocol(&self.network, SIGNING_KEYS);
+        has_signing_keys
             .then(|| Bindings::export(connection, sides))
             .transpose()
     }
@@ -182,13 +182,18 @@ fn scheme(name: &str) -> Network<'_> {
     }
 }
 
-pub(crate) fn read_key_file(network: Network<'_>, path: &Path) -> Result<(KeyFile, Option<LinkKey>), Report> {
+pub(crate) fn read_key_file(
+    network: Network<'_>,
+    path: &Path,
+) -> Result<(KeyFile, Option<SigningKey>), Report> {
     let text = Zeroizing::new(tim_config::text::read(path).map_err(|error| unreadable(path, &error))?);
     let file = KeyFile::parse(&text).map_err(|error| unreadable(path, &error))?;
-    let link_key = file.link_key(network).map_err(|error| unreadable(path, &error))?;
+    let signing_key = file
+        .signing_key(network)
+        .map_err(|error| unreadable(path, &error))?;
     Ok((
         file,
-        link_key.map(|(key, certificate)| LinkKey { key, certificate }),
+        signing_key.map(|(key, certificate)| SigningKey { key, certificate }),
     ))
 }
 
@@ -369,7 +374,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn link_keys_are_proved_in_both_directions_except_to_version_0_2() {
+    async fn signing_keys_are_proved_in_both_directions_except_to_version_0_2() {
         let rotated = |seed: u8| {
             let (identity, key) = (identity("one", seed), Ed25519Key::from_seed(&[seed + 10; 32]));
             let (root, keys) = (
@@ -377,7 +382,7 @@ mod tests {
                 (identity.id, ClusterId(key.public_key())),
             );
             let certificate = KeyCertificate::issue(identity.scheme(), &root, keys, 1).unwrap();
-            *identity.link_key.lock() = Some(Arc::new(LinkKey { key, certificate }));
+            *identity.signing_key.lock() = Some(Arc::new(SigningKey { key, certificate }));
             identity
         };
         let old = Identity::with_protocols("one", &[3; 32], vec![b"tim/1/one".to_vec()]).unwrap();

@@ -1,7 +1,7 @@
-//! Admits only the newest link key of each cluster, and applies a rotation of this cluster's key.
+//! Admits only the newest signing key of each cluster, and applies a rotation of this cluster's key.
 
 use crate::directory::Key;
-use crate::identity::{LinkKey, read_key_file};
+use crate::identity::{SigningKey, read_key_file};
 use crate::refresh::Job;
 use crate::{Error, Network, Remote};
 use futures::{FutureExt as _, StreamExt as _};
@@ -26,7 +26,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const DIALS_AT_ONCE: usize = 8;
 
-type Loaded = Result<Option<Arc<LinkKey>>, Report>;
+type Loaded = Result<Option<Arc<SigningKey>>, Report>;
 
 struct OpenLink {
     cluster: ClusterId,
@@ -40,7 +40,7 @@ pub(crate) struct State {
     links: Mutex<Vec<OpenLink>>,
     /// Held while an unknown cluster's row is read, so that a flood of connections occupies one database connection.
     reading: tokio::sync::Mutex<()>,
-    /// The content of the own key file at the last reload, and its link key.
+    /// The content of the own key file at the last reload, and its signing key.
     file: Mutex<Option<(Zeroizing<Vec<u8>>, Loaded)>>,
     rotated: Notify,
     warnings: LogLimit,
@@ -190,7 +190,7 @@ impl Network {
         Ok(row)
     }
 
-    /// Looks for a newer certificate in the background, with a backoff: the peer may be a thief of the previous link key.
+    /// Looks for a newer certificate in the background, with a backoff: the peer may be a thief of the previous signing key.
     fn watch_key(&self, cluster: ClusterId) {
         if self.quota_of(cluster) != Quota::Unknown && self.cached_key(cluster).is_some() {
             self.refreshes.after_failure(Job::FindKey(cluster));
@@ -212,19 +212,19 @@ impl Network {
         Ok(())
     }
 
-    /// Takes a newer link key from the key file. Reports a file that lacks the cluster's newest key.
+    /// Takes a newer signing key from the key file. Reports a file that lacks the cluster's newest key.
     pub(crate) fn reload_key(&self) -> Result<(), Report> {
-        let link_key = self.link_key_in_file()?;
+        let signing_key = self.signing_key_in_file()?;
         let (stored, root) = (self.cached_key(self.id()), self.root_key(self.id()));
         let (used, read) = (
             self.identity.key_certificate(),
-            link_key.as_ref().map(|key| &key.certificate),
+            signing_key.as_ref().map(|key| &key.certificate),
         );
         let newest = KeyCertificate::newest([stored.as_ref(), used.as_ref(), read], root);
         KeyCertificate::admit(read, newest.as_ref(), root).map_err(|refusal| self.outdated(&refusal))?;
         if let Some(new) = read.filter(|new| Some(*new) != used.as_ref()) {
-            tracing::info!(key = %new.key(), "using a new link key");
-            self.identity.link_key.lock().clone_from(&link_key);
+            tracing::info!(key = %new.key(), "using a new signing key");
+            self.identity.signing_key.lock().clone_from(&signing_key);
             self.keys.rotated.notify_one();
             // Wakes the directory, which publishes the certificate.
             self.settings.send_modify(|_| {});
@@ -233,7 +233,7 @@ impl Network {
     }
 
     /// Decodes the file only when it has changed.
-    fn link_key_in_file(&self) -> Loaded {
+    fn signing_key_in_file(&self) -> Loaded {
         let path = &self.runtime.config.federation.key_file;
         let (bytes, mut last) = (
             Zeroizing::new(std::fs::read(path).unwrap_or_default()),
@@ -242,9 +242,9 @@ impl Network {
         if let Some((_, loaded)) = last.as_ref().filter(|(seen, _)| *seen == bytes) {
             return loaded.clone();
         }
-        let loaded = read_key_file(self.scheme(), path).and_then(|(file, link_key)| {
+        let loaded = read_key_file(self.scheme(), path).and_then(|(file, signing_key)| {
             match file.cluster() == self.id() {
-                true => Ok(link_key.map(Arc::new)),
+                true => Ok(signing_key.map(Arc::new)),
                 false => Err(self.outdated(&format_args!("it is not the key of {}", self.id()))),
             }
         });

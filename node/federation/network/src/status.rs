@@ -14,9 +14,9 @@ pub struct Status {
     pub id: String,
     /// Empty until the cluster has a record.
     pub bootstrap_address: String,
-    /// The public link key that this node uses, once the key has been rotated.
+    /// The public signing key that this node uses, once the key has been rotated.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub link_key: Option<String>,
+    pub signing_key: Option<String>,
     /// The public root key that has certified it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub root_key: Option<String>,
@@ -67,7 +67,7 @@ impl Network {
             id: self.id().to_string(),
             bootstrap_address: record
                 .map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),
-            link_key: certificate.as_ref().map(|own| own.key().to_string()),
+            signing_key: certificate.as_ref().map(|own| own.key().to_string()),
             root_key: certificate.map(|own| own.root().to_string()),
             serves_directory: self.directory.is_serving(),
             peers: directory.peers as u64,

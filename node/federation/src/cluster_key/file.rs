@@ -1,4 +1,4 @@
-//! The text of `cluster.key`: the seed of the identity key, and after a rotation the seed of the link key and its
+//! The text of `cluster.key`: the seed of the identity key, and after a rotation the seed of the signing key and its
 //! certificate. Each is a line of base64.
 
 use base64::Engine as _;
@@ -33,8 +33,8 @@ pub enum KeyFileError {
 /// A cluster's secret keys.
 pub struct KeyFile {
     identity: Seed,
-    /// The link key and its unverified certificate.
-    link: Option<(Seed, Vec<u8>)>,
+    /// The signing key and its unverified certificate.
+    signing: Option<(Seed, Vec<u8>)>,
 }
 
 impl KeyFile {
@@ -44,7 +44,7 @@ impl KeyFile {
     /// If it is malformed.
     pub fn parse(text: &str) -> Result<Self, KeyFileError> {
         let lines: Vec<&str> = text.split_whitespace().collect();
-        let (identity, link) = match lines[..] {
+        let (identity, signing) = match lines[..] {
             [identity] => (identity, None),
             [identity, key, certificate] => {
                 let certificate = STANDARD.decode(certificate).map_err(|_| KeyFileError::Encoding)?;
@@ -53,7 +53,7 @@ impl KeyFile {
             _ => return Err(KeyFileError::Lines(lines.len())),
         };
         let identity = Self::parse_seed(identity)?;
-        Ok(Self { identity, link })
+        Ok(Self { identity, signing })
     }
 
     /// Decodes one key, such as the text of a root key's file.
@@ -78,21 +78,21 @@ impl KeyFile {
         public_key(&self.identity)
     }
 
-    /// Returns whether it has a link key.
+    /// Returns whether it has a signing key.
     #[must_use]
     pub fn is_rotated(&self) -> bool {
-        self.link.is_some()
+        self.signing.is_some()
     }
 
-    /// Returns the link key and its certificate, if the key has been rotated.
+    /// Returns the signing key and its certificate, if the key has been rotated.
     ///
     /// # Errors
     /// If the certificate is not for these keys and this network.
-    pub fn link_key(
+    pub fn signing_key(
         &self,
         network: Network<'_>,
     ) -> Result<Option<(Ed25519Key, KeyCertificate)>, KeyFileError> {
-        let Some((seed, certificate)) = &self.link else {
+        let Some((seed, certificate)) = &self.signing else {
             return Ok(None);
         };
         match KeyCertificate::verify(network, self.cluster(), certificate) {
@@ -103,7 +103,7 @@ impl KeyFile {
         }
     }
 
-    /// Returns the text of the file with `seed` as its link key. The certificate's version is at least `now_ms`, so it also
+    /// Returns the text of the file with `seed` as its signing key. The certificate's version is at least `now_ms`, so it also
     /// replaces certificates that a restored file does not know.
     ///
     /// # Errors
@@ -115,7 +115,7 @@ impl KeyFile {
         seed: &[u8; 32],
         now_ms: u64,
     ) -> Result<Zeroizing<String>, KeyFileError> {
-        let previous = match self.link_key(network)? {
+        let previous = match self.signing_key(network)? {
             Some((_, old)) if old.root().0 != root.public_key() => {
                 return Err(KeyFileError::OtherRoot(old.root()));
             }

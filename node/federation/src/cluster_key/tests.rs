@@ -22,8 +22,8 @@ fn id(seed: u8) -> ClusterId {
     ClusterId(key(seed).public_key())
 }
 
-fn certificate(root: u8, link_key: u8, version: u64) -> KeyCertificate {
-    KeyCertificate::issue(NETWORK, &key(root), (id(CLUSTER), id(link_key)), version).unwrap()
+fn certificate(root: u8, signing_key: u8, version: u64) -> KeyCertificate {
+    KeyCertificate::issue(NETWORK, &key(root), (id(CLUSTER), id(signing_key)), version).unwrap()
 }
 
 /// What a holder of the identity key can present. Two of the owner's certificates have the same version.
@@ -37,7 +37,7 @@ static PRESENTED: LazyLock<Vec<Option<KeyCertificate>>> = LazyLock::new(|| {
         (THIEF, u64::MAX),
     ];
     let issued = (10..).zip(issued);
-    let issued = issued.map(|(link_key, (root, version))| Some(certificate(root, link_key, version)));
+    let issued = issued.map(|(signing_key, (root, version))| Some(certificate(root, signing_key, version)));
     issued.chain([None]).collect()
 });
 static ROOT: LazyLock<ClusterId> = LazyLock::new(|| id(OWNER));
@@ -78,8 +78,8 @@ proptest! {
         let bytes = [&[0; 64][..], &[1], &lines.concat()].concat();
         prop_assert!(KeyProof::verify(NETWORK, *ROOT, [0; 32], &bytes).is_err());
         let text = Vec::from_iter(lines.iter().map(|line| STANDARD.encode(line))).join("\n");
-        let link_key = KeyFile::parse(&text).and_then(|file| file.link_key(NETWORK));
-        prop_assert!(!matches!(link_key, Ok(Some(_))));
+        let signing_key = KeyFile::parse(&text).and_then(|file| file.signing_key(NETWORK));
+        prop_assert!(!matches!(signing_key, Ok(Some(_))));
     }
 }
 
@@ -101,7 +101,7 @@ fn configured_root_key_replaces_a_thiefs_pin() {
 }
 
 #[test]
-fn proof_needs_the_link_key_and_holds_for_one_connection_and_cluster() {
+fn proof_needs_the_signing_key_and_holds_for_one_connection_and_cluster() {
     let proof = KeyProof {
         certificate: certificate(OWNER, 10, 1),
         record: Bytes::from_static(b"record"),
@@ -120,7 +120,7 @@ fn proof_needs_the_link_key_and_holds_for_one_connection_and_cluster() {
 }
 
 #[test]
-fn record_of_the_link_key_replaces_any_of_an_earlier_key() {
+fn record_of_the_signing_key_replaces_any_of_an_earlier_key() {
     let record = |signer, version| {
         let record = ClusterRecord {
             cluster: id(signer),
@@ -145,8 +145,11 @@ fn rotation_keeps_the_id_and_needs_the_same_root_key() {
     let first = rotate(&STANDARD.encode([CLUSTER; 32]), OWNER, 10, 500).unwrap();
     // The clock is behind at the second rotation.
     let second = KeyFile::parse(&rotate(&first, OWNER, 11, 0).unwrap()).unwrap();
-    let (link_key, issued) = second.link_key(NETWORK).unwrap().unwrap();
-    assert_eq!((second.cluster(), link_key.public_key()), (id(CLUSTER), id(11).0));
+    let (signing_key, issued) = second.signing_key(NETWORK).unwrap().unwrap();
+    assert_eq!(
+        (second.cluster(), signing_key.public_key()),
+        (id(CLUSTER), id(11).0)
+    );
     assert_eq!(issued, certificate(OWNER, 11, 501));
     assert_eq!(
         rotate(&first, THIEF, 11, 0).err(),

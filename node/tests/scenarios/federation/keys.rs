@@ -16,9 +16,9 @@ use tonic::transport::Channel;
 const ROOT: [u8; 32] = [1; 32];
 const THIEFS_ROOT: [u8; 32] = [2; 32];
 
-fn rotated(net: &Federation, file: &str, root: [u8; 32], link_key: u8, now_ms: u64) -> String {
+fn rotated(net: &Federation, file: &str, root: [u8; 32], signing_key: u8, now_ms: u64) -> String {
     let (file, root) = (KeyFile::parse(file).unwrap(), Ed25519Key::from_seed(&root));
-    let text = file.rotate(net.scheme(), &root, &[link_key; 32], now_ms);
+    let text = file.rotate(net.scheme(), &root, &[signing_key; 32], now_ms);
     text.unwrap().as_str().to_owned()
 }
 

@@ -75,7 +75,7 @@ fn full_local_cluster_rotates_its_key_and_follows_its_directory() {
     });
 
     let said = run(&place, "rotate federation-key --root-key-file root.key --yes", 0);
-    let key = said.split_once("link key ").unwrap().1.lines().next().unwrap();
+    let key = said.split_once("signing key ").unwrap().1.lines().next().unwrap();
     for node in ["chat-0", "chat-1"] {
         await_that("the node uses the key", || {
             run(&place, &format!("logs {node}"), 0).contains(key)

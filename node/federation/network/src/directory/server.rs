@@ -33,8 +33,8 @@ struct Applied {
     settings: Arc<Settings>,
     /// The source of the published cluster record.
     signed: Option<FederationAdvertise>,
-    /// The link key whose certificate and record are published, and that record's version.
-    link_key: Option<(ClusterId, u64)>,
+    /// The signing key whose certificate and record are published, and that record's version.
+    signing_key: Option<(ClusterId, u64)>,
     stored_peers: Vec<String>,
 }
 
@@ -79,7 +79,7 @@ impl Network {
             settings: self.settings(),
             addresses: self.directory_addresses(listen).await.unwrap_or_default(),
             signed: None,
-            link_key: None,
+            signing_key: None,
             stored_peers: self.runtime.databases.directory_peers().boxed().await?,
         };
         let directory = Directory::start(self.directory_config(listen, &applied));
@@ -213,17 +213,17 @@ impl Network {
             queued.map_err(|error| unavailable(&error))?;
             applied.signed = Some(applied.settings.advertise.clone());
         }
-        self.publish_link_key(directory, applied).await;
+        self.publish_signing_key(directory, applied).await;
         Ok(())
     }
 
     /// Publishes the certificate of a rotated key and the record that it has signed, ahead of the hosted addresses.
-    async fn publish_link_key(&self, directory: &Directory, applied: &mut Applied) {
-        let Some((link_key, own)) = self.identity.link_key().zip(self.own_record()) else {
+    async fn publish_signing_key(&self, directory: &Directory, applied: &mut Applied) {
+        let Some((signing_key, own)) = self.identity.signing_key().zip(self.own_record()) else {
             return;
         };
-        let (key, certificate) = (link_key.certificate.key(), link_key.certificate.record());
-        match applied.link_key.replace((key, own.version)) {
+        let (key, certificate) = (signing_key.certificate.key(), signing_key.certificate.record());
+        match applied.signing_key.replace((key, own.version)) {
             Some(published) if published == (key, own.version) => return,
             // The only error is that the directory has stopped.
             Some((old, _)) if old != key => drop(directory.unpublish(&Key::Cluster(old).encode()).await),
@@ -231,7 +231,7 @@ impl Network {
         }
         for (key, value) in [
             (Key::Address(certificate.address), certificate.bytes().clone()),
-            (Key::Cluster(key), self.identity.record_of(&link_key)),
+            (Key::Cluster(key), self.identity.record_of(&signing_key)),
         ] {
             // It is retried after a failure, and counted as unpublished.
             let directory = directory.clone();

@@ -1,4 +1,4 @@
-//! `tim rotate federation-key`: certifies a new link key with the root key, which never leaves this machine.
+//! `tim rotate federation-key`: certifies a new signing key with the root key, which never leaves this machine.
 
 use crate::arguments::RotateArguments;
 use crate::exit::Exit;
@@ -69,7 +69,7 @@ struct Rotation {
     /// The new content of `cluster.key`.
     file: Vec<u8>,
     cluster: ClusterId,
-    link_key: ClusterId,
+    signing_key: ClusterId,
     root_key: ClusterId,
 }
 
@@ -124,7 +124,7 @@ impl Rotation {
         Ok(Self {
             file: file.as_bytes().to_vec(),
             cluster: old.cluster(),
-            link_key: ClusterId(Ed25519Key::from_seed(&seed).public_key()),
+            signing_key: ClusterId(Ed25519Key::from_seed(&seed).public_key()),
             root_key: ClusterId(root.public_key()),
         })
     }
@@ -134,7 +134,7 @@ impl Rotation {
             "Back up the new cluster.key now. Other clusters can pin the root key in federation.root_keys: {}={}",
             self.cluster, self.root_key
         ));
-        terminal.result(format!("{name}: rotated to link key {}", self.link_key));
+        terminal.result(format!("{name}: rotated to signing key {}", self.signing_key));
         Exit::Done
     }
 }

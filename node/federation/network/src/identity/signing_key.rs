@@ -1,4 +1,4 @@
-//! The link key of a cluster that has rotated its key, and its proof after the TLS handshake.
+//! The signing key of a cluster that has rotated its key, and its proof after the TLS handshake.
 
 use super::Identity;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ const EXPORTER_LABEL: &[u8] = b"EXPORTER-tim-federation-link-key";
 /// A proof holds two records of at most 1 KiB.
 const PROOF_BYTES_MAX: u16 = 4 << 10;
 
-pub(crate) struct LinkKey {
+pub(crate) struct SigningKey {
     pub(crate) key: Ed25519Key,
     pub(crate) certificate: KeyCertificate,
 }
@@ -52,28 +52,29 @@ impl Bindings {
 }
 
 impl Identity {
-    pub(crate) fn link_key(&self) -> Option<Arc<LinkKey>> {
-        self.link_key.lock().clone()
+    pub(crate) fn signing_key(&self) -> Option<Arc<SigningKey>> {
+        self.signing_key.lock().clone()
     }
 
     pub(crate) fn key_certificate(&self) -> Option<KeyCertificate> {
-        self.link_key().map(|link_key| link_key.certificate.clone())
+        self.signing_key()
+            .map(|signing_key| signing_key.certificate.clone())
     }
 
-    /// Returns the cluster's record as a link key signs it, or no bytes while the cluster has none.
-    pub(crate) fn record_of(&self, link_key: &LinkKey) -> Bytes {
+    /// Returns the cluster's record as a signing key signs it, or no bytes while the cluster has none.
+    pub(crate) fn record_of(&self, signing_key: &SigningKey) -> Bytes {
         let Some(own) = self.record.lock().clone() else {
             return Bytes::new();
         };
         let record = ClusterRecord {
-            cluster: link_key.certificate.key(),
+            cluster: signing_key.certificate.key(),
             ..ClusterRecord::clone(&own)
         };
-        record.sign(self.scheme(), &link_key.key)
+        record.sign(self.scheme(), &signing_key.key)
     }
 
-    /// Sends the own proof and reads the peer's, each after its length. A cluster without a link key sends an empty one.
-    /// There are no `bindings` with a peer that does not know link keys.
+    /// Sends the own proof and reads the peer's, each after its length. A cluster without a signing key sends an empty one.
+    /// There are no `bindings` with a peer that does not know signing keys.
     pub(super) async fn exchange_proofs(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
@@ -83,12 +84,12 @@ impl Identity {
         let Some(bindings) = bindings else {
             return Ok(Remote { cluster, proof: None });
         };
-        let own = self.link_key().map_or_else(Bytes::new, |link_key| {
+        let own = self.signing_key().map_or_else(Bytes::new, |signing_key| {
             let proof = KeyProof {
-                certificate: link_key.certificate.clone(),
-                record: self.record_of(&link_key),
+                certificate: signing_key.certificate.clone(),
+                record: self.record_of(&signing_key),
             };
-            proof.sign(self.scheme(), bindings.own, &link_key.key)
+            proof.sign(self.scheme(), bindings.own, &signing_key.key)
         });
         let length = u16::try_from(own.len()).map_err(io::Error::other)?;
         stream
@@ -98,7 +99,7 @@ impl Identity {
 
         let length = stream.read_u16().await?;
         if length > PROOF_BYTES_MAX {
-            return Err(io::Error::other("the proof of its link key is too large"));
+            return Err(io::Error::other("the proof of its signing key is too large"));
         }
         let mut bytes = vec![0; length.into()];
         stream.read_exact(&mut bytes).await?;
