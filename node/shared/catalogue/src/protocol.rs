@@ -452,7 +452,7 @@ pub static MAILBOX_INVITATION_USED: Cause = Cause {
     name: "mailbox_invitation_used",
     reason: "MailboxInvitationUsed",
     what: "The invitation has been used.",
-    why: "An invitation works once, and somebody has accepted this one.",
+    why: "An invitation works once, and a client has already accepted this one.",
     meaning: "Nothing was stored.",
     remedy: "ask for a new invitation",
     severity: Severity::Stays,
