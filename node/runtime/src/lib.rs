@@ -22,6 +22,7 @@ pub mod recent;
 pub mod redis_presence;
 mod runtime;
 pub mod sampled;
+pub mod scans;
 pub mod session;
 pub mod streams;
 pub mod supervisor;

@@ -14,8 +14,9 @@ use std::time::Duration;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, Seq};
 use tim_federation::Address;
+use tim_node_runtime::clock;
+use tim_node_runtime::scans::{self, Schedule};
 use tim_node_runtime::session::Envelope;
-use tim_node_runtime::{clock, random};
 use tim_store::attachment::{Attachment, MessageState};
 use tim_wire::extension::message::ATTACHMENT;
 use tokio::time::sleep;
@@ -24,8 +25,6 @@ use tokio::time::sleep;
 const PAGE_PAUSE: Duration = Duration::from_millis(200);
 /// The pause after each page of a cancelled room's messages, or of one account's records.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
-/// The wait after a failure, and between checks of whether this node may scan.
-const BACKOFF: Duration = Duration::from_secs(2);
 /// How long an unfinished copy waits for its source after it has expired, in milliseconds: 7 days.
 const UNFINISHED_COPY_MS: i64 = 7 * 24 * 3_600_000;
 
@@ -72,38 +71,40 @@ impl Attachments {
     }
 
     async fn scan_periodically(&self) {
+        let mut schedule = Schedule::new("attachments", self.config().sweep_interval_seconds * 1_000);
         loop {
-            while !self.may_scan() {
-                sleep(BACKOFF).await;
-            }
-            for database in self.runtime.databases.migrated() {
-                if let Err(error) = self.scan(&database).await {
-                    tracing::debug!(%database, %error, "failed to scan attachments");
+            for database in schedule.due(&self.runtime) {
+                if self.may_scan() {
+                    let scanned = self.scan(&schedule, &database).await;
+                    if let Err(error) = &scanned {
+                        tracing::debug!(%database, %error, "failed to scan attachments");
+                    }
+                    schedule.record(database, scanned.unwrap_or(false));
                 }
             }
-            let interval_ms = random::jittered_ms(self.config().sweep_interval_seconds * 1_000);
-            sleep(Duration::from_millis(interval_ms)).await;
+            sleep(scans::POLL).await;
         }
     }
 
-    /// Scans a database for as long as this node is responsible for it.
-    async fn scan(&self, database: &DatabaseName) -> Result<(), Error> {
-        let (job, mut after) = ([b"attachments\0", database.as_bytes()].concat(), None);
-        while self.may_scan() && self.runtime.owns(&job) {
+    /// Scans a database for as long as this node is responsible for it. Returns whether every record was handled.
+    async fn scan(&self, schedule: &Schedule, database: &DatabaseName) -> Result<bool, Error> {
+        let (mut after, mut is_complete) = (None, true);
+        while self.may_scan() && schedule.owns(&self.runtime, database) {
             let (page, next) = self.runtime.databases.scan_attachments(database, after).await?;
             for attachment in page {
                 if let Err(error) = Box::pin(self.sweep(attachment)).await {
                     tracing::debug!(%database, %error, "an attachment is left to the next scan");
+                    is_complete = false;
                     sleep(PAGE_PAUSE).await;
                 }
             }
             after = next;
             if after.is_none() {
-                break;
+                return Ok(is_complete);
             }
             sleep(PAGE_PAUSE).await;
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Deletes the attachments of messages that this node has erased, without waiting for a scan.

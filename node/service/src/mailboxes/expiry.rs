@@ -6,6 +6,7 @@ use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
 use tim_core::mailbox::Operation;
 use tim_node_runtime::random;
+use tim_node_runtime::scans::{self, Schedule};
 
 /// The mean pause before the first scan, and between two scans.
 const FIRST_MS: u64 = 60_000;
@@ -16,18 +17,20 @@ const MAILBOXES_PER_TRANSACTION: usize = 4;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {
     let runtime = &mailboxes.runtime;
-    for pause_ms in std::iter::once(FIRST_MS).chain(std::iter::repeat(INTERVAL_MS)) {
-        tokio::time::sleep(Duration::from_millis(random::jittered_ms(pause_ms))).await;
-        for name in runtime.databases.migrated() {
+    let mut schedule = Schedule::new("mailboxes", INTERVAL_MS);
+    tokio::time::sleep(Duration::from_millis(random::jittered_ms(FIRST_MS))).await;
+    loop {
+        for name in schedule.due(runtime) {
             // A data centre that is catching up may not know of a mailbox's latest use.
-            if mailboxes.may_exist()
-                && runtime.takes_logins()
-                && runtime.owns(&[b"mailboxes\0", name.as_bytes()].concat())
-                && let Err(report) = Box::pin(scan(mailboxes, &name)).await
-            {
-                tracing::debug!(database = %name, %report, "mailboxes expire with the next scan");
+            if mailboxes.may_exist() && runtime.takes_logins() {
+                let scanned = Box::pin(scan(mailboxes, &name)).await;
+                if let Err(report) = &scanned {
+                    tracing::debug!(database = %name, %report, "mailboxes expire with the next scan");
+                }
+                schedule.record(name, scanned.is_ok());
             }
         }
+        tokio::time::sleep(scans::POLL).await;
     }
 }
 

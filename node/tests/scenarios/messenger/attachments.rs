@@ -371,6 +371,28 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
 }
 
 #[tokio::test(start_paused = true)]
+async fn failed_sweep_is_retried_before_its_interval_ends() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
+    cluster.run_all().await;
+    let id = cluster.register(0, "alice").await;
+    let unsent = reserve(&mut cluster.login(0, "alice").await, &id, 3).await;
+    assert_eq!(put(cluster.nodes[0].client_port, &unsent.path, b"abc").await, 201);
+
+    let [directory, away] = ["attachments", "away"].map(|name| cluster.directory.path().join(name));
+    std::fs::rename(&directory, &away).unwrap();
+    std::fs::write(&directory, "not a directory").unwrap();
+    crash_and_restart_later(&mut cluster).await;
+    cluster.advance(Duration::from_secs(10)).await;
+    std::fs::remove_file(&directory).unwrap();
+    std::fs::rename(&away, &directory).unwrap();
+    assert_eq!(cluster.attachment_files().len(), 1);
+    eventually("the expired upload is deleted", async || {
+        cluster.attachment_files().is_empty()
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
     let cluster = TestCluster::prepare(1, &["d0", "d1"])
         .with_attachments("file_bytes_max = 300000\nquota_bytes = 700000");
@@ -488,13 +510,6 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     .await;
 }
 
-/// The node's heap and stacks, without the pages of its binary.
-fn anonymous_kib(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse().unwrap()
-}
-
 #[tokio::test(start_paused = true)]
 async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -542,14 +557,14 @@ async fn s3_copies_in_bounded_memory(
     (id, mid): (&str, i64),
     end: &[u8],
 ) {
-    let before = anonymous_kib(cluster.pid(0));
+    let before = cluster.anonymous_kib(0);
     let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(20)));
     let copied = {
         let mut copying = std::pin::pin!(copy(alice, (id, mid), id));
         loop {
             tokio::select! {
                 copied = &mut copying => break copied.unwrap(),
-                _ = samples.tick() => peak = peak.max(anonymous_kib(cluster.pid(0))),
+                _ = samples.tick() => peak = peak.max(cluster.anonymous_kib(0)),
             }
         }
     };
@@ -596,7 +611,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
     let mut alice = cluster.login(0, "alice").await;
 
-    let (megabyte, before) = (content(1_000_000), anonymous_kib(cluster.pid(0)));
+    let (megabyte, before) = (content(1_000_000), cluster.anonymous_kib(0));
     let upload = reserve(&mut alice, &id, 100_000_000).await;
     let (mut socket, mut peak) = (
         begin_put(port, &upload.path, "Content-Length: 100000000").await,
@@ -604,7 +619,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     );
     for _ in 0..100 {
         socket.write_all(&megabyte).await.unwrap();
-        peak = peak.max(anonymous_kib(cluster.pid(0)));
+        peak = peak.max(cluster.anonymous_kib(0));
     }
     assert!(response(socket).await.starts_with("HTTP/1.1 201"));
     eprintln!("the upload added {} KiB", peak - before);
