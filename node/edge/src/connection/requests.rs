@@ -1,6 +1,6 @@
 //! Runs a connection's requests in order, and answers them.
 
-use super::{Connection, Continuation};
+use super::{Connection, Continuation, Operation, Queued};
 use crate::refusal::Refusal;
 use crate::session::frames;
 use futures::FutureExt;
@@ -35,6 +35,56 @@ impl Connection {
     ) {
         if let Some(live) = &self.live {
             self.wait(work(Arc::clone(&self.edge.service), live.principal()), then);
+        }
+    }
+
+    /// Lets later frames wait until the operation is done. Whoever has not logged in is not cut off meanwhile.
+    fn begin(&mut self, operation: Operation) {
+        self.queue(operation, false);
+    }
+
+    /// The same for one that answers with much: it begins when the client has read most of what it was sent before.
+    pub(crate) fn begin_when_read(&mut self, operation: Operation) {
+        self.queue(operation, true);
+    }
+
+    fn queue(&mut self, work: Operation, waits_for_reader: bool) {
+        self.operations.push_back(Queued {
+            work,
+            waits_for_reader,
+        });
+        self.note_busy();
+    }
+
+    fn note_busy(&mut self) {
+        if let Some(place) = &mut self.unauthenticated {
+            place.set_busy(!self.operations.is_empty());
+        }
+    }
+
+    /// The operation at hand is done.
+    pub(super) fn done(&mut self, continuation: Continuation) {
+        // What goes on is counted anew.
+        let frame_bytes = self.live.as_mut().map_or(0, |live| live.pending.end_asking());
+        let others = self.operations.len();
+        continuation(self);
+        if self.operations.len() > others {
+            self.note_waiting(frame_bytes, false);
+        }
+        if self.operations.is_empty() {
+            self.asking.end();
+        }
+        self.note_busy();
+    }
+
+    /// Where a frame of that size waits for an operation it takes memory as long: a message as those that wait for the databases.
+    pub(crate) fn note_waiting(&mut self, frame_bytes: usize, is_question: bool) {
+        let Some(live) = self.live.as_mut().filter(|_| !self.operations.is_empty()) else {
+            return;
+        };
+        match is_question {
+            true => self.asking.begin(&self.edge.inbound, frame_bytes),
+            false => live.pending.begin_asking(frame_bytes),
         }
     }
 

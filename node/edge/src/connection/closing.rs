@@ -1,0 +1,132 @@
+//! Ends a connection: when it closes, what its session releases, and the closing handshake.
+
+use super::{Connection, Socket, TurnedAway};
+use crate::outbox::Outbox;
+use crate::receipt;
+use crate::unread::Unread;
+use futures::{FutureExt, SinkExt, StreamExt};
+use std::future::poll_fn;
+use std::time::Duration;
+use tim_node_runtime::session::CloseReason;
+use tim_node_runtime::{clock, random};
+use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
+
+/// How long the last frames and the closing handshake may take.
+const CLOSE_LIMIT: Duration = Duration::from_secs(2);
+/// How long a client that is turned away waits for the close, on average: client libraries come back a fixed time after it, and
+/// after a failure all together.
+const TURNED_AWAY_MS: u64 = 3_000;
+/// Longest text of a close frame, in bytes (RFC 6455).
+const CLOSE_TEXT_BYTES_MAX: usize = 123;
+/// How long a client that cannot be read has for reading why.
+const UNREADABLE_LINGER: Duration = Duration::from_millis(500);
+
+impl Connection {
+    /// Ends the connection after a pause, in which nothing more is read, and says why in the close frame.
+    pub(crate) fn turn_away(&mut self, mut why: String) {
+        why.truncate(why.floor_char_boundary(CLOSE_TEXT_BYTES_MAX));
+        let pause_ms = random::jittered_ms(TURNED_AWAY_MS);
+        self.turned_away = Some(Box::new(TurnedAway {
+            closes_at: clock::now().plus_ms(pause_ms),
+            why,
+        }));
+    }
+
+    /// A node that leaves still tells the outcomes of what it has taken, for a bounded time.
+    pub(super) fn may_close(&mut self) -> bool {
+        match self.out.closing() {
+            None => false,
+            Some(CloseReason::Restart) if self.pending() > 0 => {
+                let limit = CLOSE_LIMIT.as_millis() as u64;
+                let by = *self.close_by.get_or_insert_with(|| clock::now().plus_ms(limit));
+                clock::now() >= by
+            }
+            Some(_) => true,
+        }
+    }
+
+    fn pending(&self) -> usize {
+        self.live.as_ref().map_or(0, |live| live.pending.length())
+    }
+
+    /// Makes the session's login token unusable, if it has one.
+    pub(super) fn log_out(&mut self) {
+        if let Some(grant) = self.grant.take() {
+            grant.log_out();
+        }
+    }
+
+    /// Takes the session out of everything that knows it.
+    pub(super) fn leave(&mut self) {
+        if self.out.closing() == Some(CloseReason::LoggedOut) {
+            self.log_out();
+        }
+        self.grant = None;
+        self.writers = None;
+        self.mailboxes = None;
+        if let Some(live) = self.live.take() {
+            tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
+            live.save(&self.edge, &self.mailbox);
+            live.forget(&self.edge);
+            self.edge.runtime.session_closed(live.id);
+            self.edge.runtime.streams.session_closed(live.id);
+        }
+        self.mailbox.close();
+    }
+
+    /// Tells the client why its connection ends, as long as it may take.
+    pub(super) async fn end(mut self: Box<Self>, mut socket: Box<Socket>, reason: CloseReason) {
+        let why = self.turned_away.take().map(|turned_away| turned_away.why);
+        let why = why.unwrap_or_else(|| reason.text().to_owned());
+        let mut unread = std::mem::take(&mut self.unread);
+        if reason == CloseReason::TooSlow && !self.flow.is_sending() {
+            // What waits is dropped, so nobody needs its memory any more.
+            unread = Unread::default();
+        }
+        let closing = Box::pin(close(&mut socket, &mut self.out, (reason, why)));
+        if reason == CloseReason::Yields {
+            // What its socket takes now it is told. It has no place any more, so nobody waits for it.
+            let _ = closing.now_or_never();
+            return;
+        }
+        tokio::select! {
+            biased;
+            _ = closing => {}
+            // Others need the memory of what it has not read.
+            () = poll_fn(|context| unread.poll_yields(context)) => {}
+            // A client that does not answer is left behind.
+            () = tokio::time::sleep(CLOSE_LIMIT) => {}
+        }
+    }
+}
+
+async fn close(
+    socket: &mut Socket,
+    out: &mut Outbox,
+    (reason, why): (CloseReason, String),
+) -> Result<(), Error> {
+    while let Some(frame) = out.pop() {
+        // Who does not read would not read this either.
+        if reason != CloseReason::TooSlow {
+            socket.feed(receipt::message(frame)).await?;
+        }
+    }
+    let frame = CloseFrame {
+        code: reason.code().into(),
+        reason: why.into(),
+    };
+    socket.send(Message::Close(Some(frame))).await?;
+    if matches!(
+        reason,
+        CloseReason::TooLarge | CloseReason::LoginTooLarge | CloseReason::Malformed
+    ) {
+        // What is still unread would reset the connection, and with it what the client is told.
+        tokio::time::sleep(UNREADABLE_LINGER).await;
+    }
+    while let Some(Ok(message)) = socket.next().await {
+        if matches!(message, Message::Close(_)) {
+            break;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! Reads and writes a connection's WebSocket without waiting.
+
+use super::commands::mailbox::MailboxUse;
+use super::{Connection, Socket, Wake};
+use crate::pool::Loss;
+use crate::receipt;
+use crate::unread::Unread;
+use bytes::Bytes;
+use futures::{Sink, StreamExt};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tim_node_runtime::clock;
+use tim_node_runtime::listener::LARGE_BYTES;
+use tim_node_runtime::session::CloseReason;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
+
+impl Connection {
+    pub(super) fn poll_read(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
+        loop {
+            let Poll::Ready(read) = socket.poll_next_unpin(context) else {
+                return self.poll_unfinished(context);
+            };
+            if matches!(read, Some(Ok(_))) {
+                self.probe.answered();
+            }
+            match read {
+                Some(Ok(Message::Binary(frame))) => return Poll::Ready(Wake::Frame(frame)),
+                Some(Ok(Message::Text(text))) => return Poll::Ready(Wake::Frame(text.into())),
+                Some(Ok(Message::Ping(payload))) => self.flow.controlled(payload.len()),
+                Some(Ok(Message::Pong(payload))) => {
+                    self.flow.controlled(payload.len());
+                    if let Some(receipt) = receipt::given(&payload) {
+                        return Poll::Ready(Wake::Inputs(vec![receipt]));
+                    }
+                }
+                Some(Err(error)) => {
+                    tracing::debug!(%error, "a connection broke");
+                    return Poll::Ready(unreadable(error).map_or(Wake::Gone, Wake::Unreadable));
+                }
+                Some(Ok(Message::Close(frame))) => return Poll::Ready(closed_with(frame.as_ref())),
+                // Only writing knows these.
+                Some(Ok(Message::Frame(_))) => {}
+                None => return Poll::Ready(Wake::Gone),
+            }
+        }
+    }
+
+    /// Counts what its client has not read among what the node holds for all of them; ready when others need the memory.
+    pub(super) fn poll_outbound(&mut self, context: &Context<'_>) -> Poll<()> {
+        if self.out.closing().is_some() {
+            self.unread = Unread::default();
+            return Poll::Pending;
+        }
+        while let Poll::Ready(loss) = self.unread.poll_count(&self.out, &self.edge.outbound, context) {
+            match loss {
+                Loss::Connection => return Poll::Ready(()),
+                Loss::Frames => {
+                    let dropped = self.out.drop_unstored();
+                    self.edge.runtime.metrics.frames_dropped.add(dropped, &[]);
+                }
+            }
+        }
+        Poll::Pending
+    }
+
+    /// Whether what the client sends stays in its socket just now. Who does not read its answers gets no more of them.
+    pub(super) fn is_deaf(&self) -> bool {
+        let most = self.edge.runtime.config.limits.submissions_per_session_max as usize;
+        let full = self.live.as_ref().is_some_and(|live| live.pending.is_full(most));
+        let ends = self.out.closing().is_some() || self.turned_away.is_some();
+        let holds = self.mailboxes.as_deref().is_some_and(MailboxUse::is_busy);
+        full || ends || holds || self.out.is_behind() || !self.operations.is_empty()
+    }
+
+    /// Writes what waits, as far as the socket takes it.
+    pub(super) fn poll_write(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Result<(), Error> {
+        let mut socket = Pin::new(socket);
+        let mut written = false;
+        if self.probe.is_to_send() && socket.as_mut().poll_ready(context)?.is_ready() {
+            socket.as_mut().start_send(Message::Ping(Bytes::new()))?;
+            self.probe.sent();
+            written = true;
+        }
+        if self.unflushed {
+            // Else what has gone out would go on counting as held by a client for whom something always waits.
+            match socket.as_mut().poll_flush(context) {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(flushed) => flushed?,
+            }
+            self.unflushed = false;
+            self.out.flushed();
+            // The system still has some of it to send, and the question is behind that.
+            self.probe.waited_for_line(clock::now());
+        }
+        while let Some(bytes) = self.out.next_bytes() {
+            // A large frame takes another way, once everything before it has gone out.
+            let is_large = bytes > LARGE_BYTES;
+            let may_go_on = match is_large {
+                true => socket.as_mut().poll_flush(context),
+                false => socket.as_mut().poll_ready(context),
+            };
+            match may_go_on {
+                Poll::Pending => {
+                    self.unflushed |= written || is_large;
+                    return Ok(());
+                }
+                Poll::Ready(ready) => ready?,
+            }
+            if is_large {
+                self.out.flushed();
+            }
+            let Some(frame) = self.out.pop() else { break };
+            match is_large {
+                true => self.flow.send(frame),
+                false => socket.as_mut().start_send(receipt::message(frame))?,
+            }
+            written = true;
+        }
+        if written || self.unflushed {
+            match socket.poll_flush(context) {
+                Poll::Pending => self.unflushed = true,
+                Poll::Ready(flushed) => {
+                    self.unflushed = false;
+                    self.out.flushed();
+                    flushed?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What the close frame of a client says.
+fn closed_with(frame: Option<&CloseFrame>) -> Wake {
+    match frame {
+        Some(frame) if frame.code == CloseCode::Size => Wake::SentTooLarge,
+        // Browsers send 1001 when a page is reloaded. Scripts may not send it, so they use 4000.
+        _ => Wake::Closed {
+            returning: frame.is_some_and(|frame| matches!(u16::from(frame.code), 1001 | 4000)),
+        },
+    }
+}
+
+/// What a client has said before its connection broke: who closes does not always wait until it is read, and writing fails first.
+pub(super) fn last_words(socket: &mut Socket, context: &mut Context<'_>) -> Wake {
+    while let Poll::Ready(Some(Ok(message))) = socket.poll_next_unpin(context) {
+        if let Message::Close(frame) = message {
+            return closed_with(frame.as_ref());
+        }
+    }
+    Wake::Gone
+}
+
+/// Why no frame can be read any more, where the client can still be told.
+fn unreadable(error: Error) -> Option<CloseReason> {
+    match error {
+        Error::Capacity(_) => Some(CloseReason::TooLarge),
+        Error::Utf8(_) => Some(CloseReason::Malformed),
+        Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => None,
+        Error::Protocol(_) => Some(CloseReason::Malformed),
+        _ => None,
+    }
+}
