@@ -13,7 +13,7 @@ use tim_core::drain::{Config, Drain, Effect, Event, Phase};
 use tim_core::id::SessionId;
 use tim_node_runtime::board::{Effect as BoardEffect, Place};
 use tim_node_runtime::engine::Input;
-use tim_node_runtime::session::{CloseReason, Input as SessionInput};
+use tim_node_runtime::session::{CloseReason, Input as SessionInput, SessionTable};
 use tim_node_runtime::{Runtime, clock};
 use tim_node_service::Service;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -148,6 +148,19 @@ pub(crate) struct Parts {
     pub(crate) control: ControlGroup,
 }
 
+impl Parts {
+    /// The connections that a drain closes: sessions, then mailbox connections.
+    fn tables(&self) -> [&SessionTable; 2] {
+        [&self.runtime.sessions, self.service.mailboxes.connections()]
+    }
+
+    /// Posts to one of them. Returns the input if it has ended.
+    fn post(&self, session: SessionId, input: SessionInput) -> Result<(), SessionInput> {
+        let [sessions, mailboxes] = self.tables();
+        (sessions.post(session, input)).or_else(|input| mailboxes.post(session, input))
+    }
+}
+
 struct Shell {
     parts: Arc<Parts>,
     machine: Drain,
@@ -252,7 +265,7 @@ impl Shell {
         self.progress.sessions_remaining = if self.machine.phase() == Phase::ClosingSessions {
             self.machine.sessions_left()
         } else {
-            self.parts.runtime.sessions.count()
+            self.parts.tables().into_iter().map(SessionTable::count).sum()
         };
         self.progress.homes_remaining = self.parts.runtime.engine.figures.homes.load(Ordering::Relaxed);
         shown.send_if_modified(|present| {
@@ -326,16 +339,14 @@ impl Shell {
                 });
             }
             Effect::ListSessions => {
-                let sessions = Event::Sessions(parts.runtime.sessions.ids());
+                let sessions = parts.tables().into_iter().flat_map(SessionTable::ids);
+                let sessions = Event::Sessions(sessions.collect());
                 tokio::spawn(async move { sender.send(DrainInput::Event(sessions)).await });
             }
             Effect::SettleSession(session) => {
                 // Posted here and now: whatever is posted later comes later.
                 let (settled, done) = oneshot::channel();
-                let posted = parts
-                    .runtime
-                    .sessions
-                    .post(session, SessionInput::Settle(settled));
+                let posted = parts.post(session, SessionInput::Settle(settled));
                 tokio::spawn(async move {
                     if posted.is_ok() {
                         // Dropped when the session ends: that is settled, too.
@@ -346,7 +357,7 @@ impl Shell {
             }
             Effect::ResumeSession(session) => {
                 // One that has ended needs nothing.
-                let _ = parts.runtime.sessions.post(session, SessionInput::Resume);
+                let _ = parts.post(session, SessionInput::Resume);
             }
             Effect::CloseSession(session) => {
                 tokio::spawn(async move {
@@ -393,15 +404,13 @@ async fn hand_over(parts: &Parts, leave: bool, sender: &mpsc::Sender<DrainInput>
 
 async fn close(parts: &Parts, session: SessionId) {
     if parts
-        .runtime
-        .sessions
         .post(session, SessionInput::Close(CloseReason::Restart))
         .is_err()
     {
         return;
     }
     let gone = async {
-        while parts.runtime.sessions.contains(session) {
+        while parts.tables().iter().any(|table| table.contains(session)) {
             tokio::time::sleep(CLOSED_INTERVAL).await;
         }
     };

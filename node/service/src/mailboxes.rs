@@ -14,8 +14,10 @@ use crate::error::Error;
 use admission::Admission;
 use std::sync::Arc;
 use subscribers::Subscribers;
+use tim_cluster::membership::MemberState;
 use tim_core::feature::Feature;
 use tim_core::mailbox::{Context, DAY_SECONDS, Limits};
+use tim_node_runtime::session::SessionTable;
 use tim_node_runtime::{Runtime, clock};
 use tokens::TokenKeys;
 
@@ -61,6 +63,18 @@ impl Mailboxes {
             .store()
             .features()
             .enables(Feature::Mailboxes)
+    }
+
+    /// Returns the open connections, so that a drain can close them like sessions.
+    pub fn connections(&self) -> &SessionTable {
+        &self.admission.table
+    }
+
+    /// Returns whether open connections must close because this node is outside its cluster, or its data centre refuses clients.
+    pub fn is_out_of_service(&self) -> bool {
+        let runtime = &self.runtime;
+        let is_apart = !runtime.takes_logins() && runtime.state() == MemberState::Joining;
+        is_apart || (runtime.data_centers.as_ref()).is_some_and(|all| !all.admits_clients())
     }
 
     /// Returns the context of an operation that is decided now.

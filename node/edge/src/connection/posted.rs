@@ -27,6 +27,7 @@ impl Connection {
         }
     }
 
+    /// Only a drain posts here. Mailbox requests are safe to repeat, so [`Input::Settle`] is dropped, which counts as settled.
     fn inputs_before_login(&mut self, inputs: &[Input]) {
         if inputs.iter().any(|input| matches!(input, Input::Close(_))) {
             self.out.close(CloseReason::Restart);

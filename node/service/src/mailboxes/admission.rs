@@ -9,10 +9,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::NodeConfig;
+use tim_core::id::SessionId;
 use tim_core::rate::{Meter, Rate};
 use tim_core::time::Moment;
-use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::session::{Mailbox as SessionInbox, SessionTable};
+use tim_node_runtime::{clock, random};
 use tim_telemetry::{UpDownCounter, names, up_down_counter};
 
 /// The most addresses whose rate is tracked.
@@ -24,6 +26,7 @@ const METER_LIFETIME: Duration = Duration::from_mins(10);
 pub(super) struct Admission {
     connections_max: u32,
     connections: Mutex<Connections>,
+    pub(super) table: SessionTable,
     /// They outlive connections, so that reconnecting gains nothing.
     address_meters: ExpiringCache<IpAddr, Arc<Mutex<Meter>>>,
     node_meter: Mutex<Meter>,
@@ -45,6 +48,7 @@ impl Admission {
                 .connections_max
                 .min(config.limits.connections_max / 2),
             connections: Mutex::default(),
+            table: SessionTable::default(),
             address_meters: ExpiringCache::new(METERS_MAX, METER_LIFETIME),
             node_meter: Mutex::default(),
             open: up_down_counter(&names::MAILBOX_CONNECTION_COUNT),
@@ -56,12 +60,17 @@ impl Admission {
 #[derive(Debug)]
 pub(super) struct Place {
     mailboxes: Arc<Mailboxes>,
+    id: SessionId,
     address: IpAddr,
     meter: Meter,
 }
 
 impl Place {
-    pub(super) fn take(mailboxes: &Arc<Mailboxes>, address: IpAddr) -> Result<Self, Error> {
+    pub(super) fn take(
+        mailboxes: &Arc<Mailboxes>,
+        address: IpAddr,
+        inbox: &Arc<SessionInbox>,
+    ) -> Result<Self, Error> {
         let (admission, address) = (&mailboxes.admission, network(address));
         let per_address_max = mailboxes.runtime.config.mailboxes.connections_per_address_max;
         let mut connections = admission.connections.lock();
@@ -81,8 +90,11 @@ impl Place {
         connections.total += 1;
         connections.by_address.insert(address, from_address + 1);
         admission.open.add(1, &[]);
+        let id = random::session_id();
+        admission.table.insert(id, Arc::clone(inbox));
         Ok(Self {
             mailboxes: Arc::clone(mailboxes),
+            id,
             address,
             meter: Meter::default(),
         })
@@ -142,6 +154,7 @@ fn reserve(meter: &mut Meter, per_second: u32, count: u32, now: Moment) -> u64 {
 impl Drop for Place {
     fn drop(&mut self) {
         let admission = &self.mailboxes.admission;
+        admission.table.remove(self.id);
         let mut connections = admission.connections.lock();
         connections.total -= 1;
         if let Some(count @ 2..) = connections.by_address.remove(&self.address) {

@@ -9,7 +9,7 @@ use super::subscriptions::{SUBSCRIPTIONS_MAX, Subscriptions, Ticket};
 use super::{Mailboxes, unix_seconds};
 use crate::error::Error;
 use bytes::Bytes;
-use futures::future::{BoxFuture, Fuse, ready};
+use futures::future::{BoxFuture, ready};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ use std::task::{Context, Poll};
 use tim_core::mailbox::{
     DAY_SECONDS, MailboxId, Operation, PAGE_BYTES, PERIOD_DAYS, Page, Position, RECENT_PUTS, Refusal,
 };
-use tim_node_runtime::Runtime;
+use tim_node_runtime::session::Mailbox as SessionInbox;
 use tim_wire::extension::mailbox::{ENTRY_BYTES_MAX, TimMailbox, TimMailboxEntry, TimMailboxInfo};
 use tim_wire::extension::{TimEvent, TimRequest, TimResponse, event, op};
 use tokio::time::Sleep;
@@ -38,8 +38,6 @@ pub enum Output<T> {
     Response(T, Result<TimResponse, Error>),
     /// An event.
     Event(TimResponse),
-    /// The node is draining, so the client should reconnect. It is returned once.
-    Leaving,
 }
 
 /// A request that has not started.
@@ -68,25 +66,27 @@ pub struct Client<T> {
     /// A subscription's read counts as a request, and the next one waits for this.
     read_turn: Option<Pin<Box<Sleep>>>,
     running: FuturesUnordered<BoxFuture<'static, Done<T>>>,
-    leaving: Fuse<BoxFuture<'static, ()>>,
     /// How many more reads may start. Their pages must fit in the half of the send queue that `may_read` keeps free.
     free_reads: usize,
 }
 
 impl<T: Send + 'static> Client<T> {
-    /// Admits a connection.
-    pub fn new(mailboxes: &Arc<Mailboxes>, address: IpAddr) -> Result<Self, Error> {
+    /// Admits a connection. A drain posts to its `inbox`.
+    pub fn new(
+        mailboxes: &Arc<Mailboxes>,
+        address: IpAddr,
+        inbox: &Arc<SessionInbox>,
+    ) -> Result<Self, Error> {
         mailboxes.require_enabled()?;
         let free_bytes = mailboxes.runtime.config.limits.outbound_bytes_max as usize / 2;
         Ok(Self {
-            place: Place::take(mailboxes, address)?,
+            place: Place::take(mailboxes, address, inbox)?,
             mailboxes: Arc::clone(mailboxes),
             proofs: Proofs::new(),
             subscriptions: Subscriptions::new(),
             held: None,
             read_turn: None,
             running: FuturesUnordered::new(),
-            leaving: until_draining(Arc::clone(&mailboxes.runtime)).fuse(),
             free_reads: (free_bytes / PAGE_FRAME_BYTES).clamp(1, READS_MAX),
         })
     }
@@ -115,9 +115,6 @@ impl<T: Send + 'static> Client<T> {
 
     /// Returns the next thing to send. Unless `may_read`, it starts nothing that yields a page.
     pub fn poll(&mut self, context: &mut Context<'_>, may_read: bool) -> Poll<Output<T>> {
-        if self.leaving.poll_unpin(context).is_ready() {
-            return Poll::Ready(Output::Leaving);
-        }
         loop {
             self.start_held(context, may_read);
             self.subscriptions.poll(context);
@@ -315,14 +312,6 @@ impl Mailboxes {
             Ok(page)
         })
     }
-}
-
-fn until_draining(runtime: Arc<Runtime>) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        // A drain stops taking logins before it changes the membership.
-        let mut members = runtime.members.clone();
-        while runtime.takes_logins() && members.changed().await.is_ok() {}
-    })
 }
 
 fn encode(id: MailboxId, page: Page) -> TimMailbox {

@@ -14,7 +14,7 @@ use tim_wire::{ClientFrame, Command, Encoding};
 
 /// The largest frame, which holds an entry in base64.
 pub(crate) const FRAME_BYTES_MAX: u32 = 32 << 10;
-/// How often an idle connection checks whether the client is silent or the node is leaving.
+/// How often an idle connection checks whether the client is silent or the node is out of service.
 const CHECK_MS: u64 = 15_000;
 
 /// A connection's use of mailboxes.
@@ -44,13 +44,15 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     {
         return connection.out.close(CloseReason::Unauthenticated);
     }
+    let mailboxes = &connection.edge.service.mailboxes;
+    let client = match connection.edge.throttle.is_off(COMMAND) {
+        true => Err(Refusal::switched_off(COMMAND)),
+        false => Client::new(mailboxes, connection.address, &connection.mailbox).map_err(Refusal::from),
+    };
+    // Checked after the admission, so that a drain either finds the connection or is noticed here.
     if !connection.edge.runtime.takes_logins() {
         return connection.out.close(CloseReason::Restart);
     }
-    let client = match connection.edge.throttle.is_off(COMMAND) {
-        true => Err(Refusal::switched_off(COMMAND)),
-        false => Client::new(&connection.edge.service.mailboxes, connection.address).map_err(Refusal::from),
-    };
     match client {
         Ok(mut client) => {
             client.submit(call, request);
@@ -78,7 +80,7 @@ pub(super) fn handle(connection: &mut Connection, frame: &ClientFrame) {
         return;
     };
     mailboxes.last_frame = clock::now();
-    if !connection.edge.runtime.takes_logins() {
+    if connection.edge.service.mailboxes.is_out_of_service() {
         connection.out.close(CloseReason::Restart);
     } else if frame.number == COMMAND {
         let (call, request) = Call::decode(frame);
@@ -90,13 +92,13 @@ pub(super) fn handle(connection: &mut Connection, frame: &ClientFrame) {
     }
 }
 
-/// Closes the connection if its client is silent or the node is leaving.
+/// Closes the connection if its client is silent or the node is out of service.
 pub(crate) fn check(connection: &mut Connection) {
     let Some(mailboxes) = &connection.mailboxes else {
         return;
     };
     let runtime = &connection.edge.runtime;
-    if !runtime.takes_logins() {
+    if connection.edge.service.mailboxes.is_out_of_service() {
         connection.out.close(CloseReason::Restart);
     } else if clock::now().since_ms(mailboxes.last_frame)
         >= runtime.config.sessions.ping_timeout_seconds * 1_000
@@ -112,7 +114,6 @@ pub(crate) fn poll(connection: &mut Connection, context: &mut Context<'_>) -> Po
         && let Poll::Ready(output) = client.poll(context, !out.is_behind())
     {
         match output {
-            Output::Leaving => out.close(CloseReason::Restart),
             Output::Event(event) => out.push(response_frame(&event, *encoding)),
             Output::Response(call, response) => {
                 let frame = response.map(|mut response| {
