@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod limits;
+mod operation;
+
 use crate::support::TestCluster;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::request;
@@ -95,9 +98,16 @@ async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRequest, i32>
 }
 
 async fn account(cluster: &TestCluster) -> Raw {
-    let has_level = |_, body: &str| body.contains("\"active\":3");
+    account_at_level(cluster, 3).await
+}
+
+async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {
+    let active = format!("\"active\":{level}");
+    let has_level = |_, body: &str| body.contains(&active);
     for node in 0..cluster.nodes.len() {
-        cluster.until(node, "/status", "feature level 3", has_level).await;
+        cluster
+            .until(node, "/status", "the feature level", has_level)
+            .await;
     }
     cluster.register(0, "alice").await;
     Raw::messenger(cluster.nodes[0].client_port, "alice", None, Encoding::Json).await
@@ -130,6 +140,10 @@ impl Visitor {
     async fn connect(cluster: &TestCluster, node: usize) -> Self {
         let mut raw = Raw::connect(cluster.nodes[node].client_port).await;
         raw.encoding = [Encoding::Json, Encoding::Thrift][node];
+        Self::on(raw).await
+    }
+
+    async fn on(mut raw: Raw) -> Self {
         let info = raw.call(request(op::MAILBOX_INFO)).await.mailbox_info.unwrap();
         let position = Bytes::new();
         Self { raw, info, position }
@@ -348,14 +362,24 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn disabled_mailboxes_refuse_connections_and_tokens() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[mailboxes]\nenabled = false\n".to_owned();
-    cluster.run_all().await;
-    assert_eq!(token(&mut account(&cluster).await, 1).await.unwrap_err(), 4107);
-    let mut raw = Raw::connect(cluster.nodes[0].client_port).await;
-    assert_eq!(code(&raw.try_call(request(op::MAILBOX_INFO)).await), 4107);
-    assert_eq!(raw.closed().await, Some(1008));
+async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
+    for (config, level, cause) in [
+        ("[mailboxes]\nenabled = false\n", 3, "mailboxes.enabled"),
+        ("[upgrade]\nhold_feature_level = 2\n", 2, "feature level 3"),
+    ] {
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
+        cluster.extra = config.to_owned();
+        cluster.run_all().await;
+        let mut alice = account_at_level(&cluster, level).await;
+        let mut raw = Raw::connect(cluster.nodes[0].client_port).await;
+        for (client, op) in [(&mut alice, op::MAILBOX_TOKENS), (&mut raw, op::MAILBOX_INFO)] {
+            let error = client.try_call(request(op)).await.error.unwrap();
+            let info = error.info.unwrap();
+            assert_eq!(error.code, Some(4107), "{info}");
+            assert!(info.starts_with("TIM-P133") && info.contains(cause), "{info}");
+        }
+        assert_eq!(raw.closed().await, Some(1008));
+    }
 }
 
 #[tokio::test(start_paused = true)]

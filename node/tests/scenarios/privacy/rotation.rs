@@ -47,17 +47,17 @@ fn python(cluster: &TestCluster, script: &str, argument: Option<u32>) -> String 
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn key_ids(cluster: &TestCluster) -> BTreeSet<String> {
+pub(super) fn key_ids(cluster: &TestCluster) -> BTreeSet<String> {
     let ids = python(cluster, PRINT_KEY_IDS, None);
     ids.lines().map(str::to_owned).collect()
 }
 
-fn write_ring(cluster: &TestCluster, keys: &[u8]) {
+pub(super) fn write_ring(cluster: &TestCluster, keys: &[u8]) {
     let lines: Vec<String> = keys.iter().map(|key| base64_key(*key)).collect();
     replace_file(&cluster.directory.path().join("storage.key"), &lines.join("\n"));
 }
 
-async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+pub(super) async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
     let fits = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
     cluster.until(node, "/status", what, fits).await;
 }

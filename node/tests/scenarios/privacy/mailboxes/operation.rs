@@ -1,0 +1,181 @@
+//! Mailboxes through a drain, over TLS, and through a key rotation and a restore.
+
+use super::{DAY, GUEST, RIVAL, Visitor, account, after, data, token};
+use crate::privacy::rotation::{key_ids, until, write_ring};
+use crate::support::messenger::request;
+use crate::support::raw::Raw;
+use crate::support::{TestCluster, node_binary, operator};
+use futures::future::join_all;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_proto::control::v1::DrainRequest;
+use tim_wire::extension::mailbox::{ENTRY_BYTES_MAX, TimMailbox};
+use tim_wire::extension::op;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+
+#[tokio::test(start_paused = true)]
+async fn draining_node_serves_mailbox_connections_until_it_closes_them_in_turn() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
+    cluster.settle_seconds = 3;
+    cluster.run_all().await;
+    let mut writer = Visitor::connect(&cluster, 0).await;
+    writer.create(&mut account(&cluster).await, 1, None).await;
+    let mut visitors = Vec::new();
+    for _ in 0..200 {
+        visitors.push(Visitor::connect(&cluster, 1).await);
+    }
+    visitors[0].fetch(1, Some(true)).await;
+
+    let mut control = operator::connect(&cluster, 1).await;
+    let drain = DrainRequest {
+        drain_id: "pod-1".to_owned(),
+        ..DrainRequest::default()
+    };
+    control.drain(drain).await.unwrap();
+    cluster.see_each_other_at(0, 1).await;
+    let mut late = Raw::connect(cluster.nodes[1].client_port).await;
+    late.send_request(request(op::MAILBOX_INFO)).await;
+    assert_eq!(late.closed().await, Some(1012));
+    assert_eq!(writer.put(1, b"to the draining node").await, 0);
+    assert_eq!(visitors[0].event().await.entries[0].data, "to the draining node");
+    assert_eq!(visitors[1].put(1, b"from it").await, 0);
+
+    let closes = visitors.iter_mut().map(|visitor| async move {
+        assert_eq!(visitor.raw.closed().await, Some(1012));
+        Instant::now()
+    });
+    let mut times = join_all(closes).await;
+    times.sort();
+    times.dedup();
+    // By default, a drain closes 50 connections at a time.
+    assert!(times.len() >= 3, "{times:?}");
+}
+
+/// Returns a port whose connections reach the first node over TLS, because [`Raw`] speaks none.
+async fn tls_tunnel(cluster: &TestCluster) -> u16 {
+    let mut roots = rustls::RootCertStore::empty();
+    let root = CertificateDer::from_pem_slice(cluster.authority.pem().as_bytes()).unwrap();
+    roots.add(root).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let (connector, target) = (TlsConnector::from(Arc::new(config)), cluster.nodes[0].client_port);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let server = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
+            client.set_nodelay(true).unwrap();
+            server.set_nodelay(true).unwrap();
+            let name = ServerName::try_from("localhost").unwrap();
+            let mut server = connector.connect(name, server).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    port
+}
+
+#[tokio::test(start_paused = true)]
+async fn largest_entries_and_the_frame_limit_work_over_tls() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.client_tls = true;
+    cluster.run_all().await;
+    cluster.nodes[0].client_port = tls_tunnel(&cluster).await;
+    let mut reader = Visitor::connect(&cluster, 0).await;
+    let mut writer = Visitor::connect(&cluster, 0).await;
+    reader.create(&mut account(&cluster).await, 1, None).await;
+
+    let entries: Vec<Vec<u8>> = (0..10).map(|number| vec![number; ENTRY_BYTES_MAX]).collect();
+    writer.put_all(1, &entries).await;
+    assert_eq!(reader.subscribe(1, 10).await, entries);
+    assert_eq!(writer.put(1, b"live").await, 0);
+    assert_eq!(reader.event().await.entries[0].data, "live");
+    writer.raw.send(vec![98; 40 << 10].into()).await;
+    assert_eq!(writer.raw.closed().await, Some(1009));
+}
+
+/// Runs `tim-node` with the first node's configuration.
+fn run(cluster: &TestCluster, arguments: [&str; 2], place: &Path) {
+    cluster.write_configs();
+    let config = cluster.nodes[0].directory.join("node.toml");
+    let mut command = Command::new(node_binary());
+    command.args(arguments).arg(place).arg("--config").arg(config);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Fills mailbox 1 and trims its first entry, uses the invitation of mailbox 2, and deletes mailbox 3.
+async fn fill(visitor: &mut Visitor, alice: &mut Raw) {
+    for (mailbox, invitation_seconds) in [(1, None), (2, Some(DAY)), (3, None)] {
+        visitor.create(alice, mailbox, invitation_seconds).await;
+    }
+    visitor
+        .put_all(1, &[vec![1], vec![2], vec![3; ENTRY_BYTES_MAX]])
+        .await;
+    let first = after(&visitor.fetch(1, None).await.entries[0].position, None);
+    assert_eq!(visitor.run(op::TRIM, (1, 1), first).await, 0);
+    assert_eq!(visitor.accept(2, GUEST).await, 0);
+    assert_eq!(visitor.run(op::DELETE_MAILBOX, (3, 3), data(b"")).await, 0);
+}
+
+async fn is_as_filled(cluster: &TestCluster, page: &TimMailbox) -> Visitor {
+    let mut visitor = Visitor::connect(cluster, 0).await;
+    assert_eq!(visitor.fetch(1, None).await, *page);
+    assert_eq!(visitor.accept(2, RIVAL).await, 4117);
+    assert_eq!(visitor.run(op::PUT, (2, GUEST), data(b"guest")).await, 0);
+    assert_eq!(visitor.put(3, b"deleted").await, 4108);
+    visitor
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
+    let mut source = TestCluster::start(1, &["d0", "d1"]).await;
+    let mut alice = account(&source).await;
+    let mut visitor = Visitor::connect(&source, 0).await;
+    fill(&mut visitor, &mut alice).await;
+    let (unspent, page) = (token(&mut alice, 4).await.unwrap(), visitor.fetch(1, None).await);
+    assert_eq!((page.truncated, page.entries.len()), (true, 2));
+
+    let old = key_ids(&source);
+    write_ring(&source, &[7, 8]);
+    until(&source, 0, "the rotation is complete", |status| {
+        status["storageKey"]["completed"] == 2
+    })
+    .await;
+    let new = key_ids(&source);
+    assert!(new.len() == 1 && new != old, "{new:?}");
+    is_as_filled(&source, &page).await;
+
+    let place = source.directory.path().join("backup");
+    source.kill(0);
+    run(&source, ["backup", "--to"], &place);
+    source.run_all().await;
+    let mut reader = is_as_filled(&source, &page).await;
+    assert_eq!(reader.put(1, b"lost").await, 0);
+    assert_eq!(reader.subscribe(1, 3).await[2], "lost");
+    source.kill(0);
+    source.advance(Duration::from_secs(1)).await;
+
+    let mut target = TestCluster::prepare(1, &["a", "b", "c"]);
+    write_ring(&target, &[7, 8]);
+    run(&target, ["restore", "--from"], &place);
+    target.run_all().await;
+    let mut visitor = is_as_filled(&target, &page).await;
+    assert_eq!(visitor.run(op::CREATE_MAILBOX, (4, 4), unspent).await, 0);
+    assert_eq!(visitor.put(1, b"new").await, 0);
+    visitor.position = reader.position;
+    assert_eq!(
+        visitor.subscribe(1, 1).await,
+        ["new"],
+        "the reader is past the backup"
+    );
+}
