@@ -139,6 +139,20 @@ test("full_ a damaged, own, used, withdrawn or expired invitation shows its caus
   await expect(carol.at("#conversations .tag")).toHaveCount(0);
 });
 
+test("full_ deleting the account deletes its mailboxes", async ({ open }) => {
+  const [alice, bob] = await users(open);
+  const { invitation } = await inviteFirst(alice, "Bob");
+  await startAccepting(bob);
+  await submit(bob, invitation, "Alice");
+  await bob.shows("#peer", "Alice");
+  await press(alice, "Account and settings");
+  await pick(alice, "Delete account…");
+  await alice.enter("dialog [type=password]", "secret");
+  await alice.shows("#toast", "Your account was deleted.");
+  await say(bob, "still there?");
+  await bob.shows("#peer-state", "no longer receives your messages");
+});
+
 test("full_ a second device catches up, and a message written offline arrives once", async ({ open, cluster }) => {
   const [alice, bob] = await users(open);
   const { key, invitation } = await inviteFirst(alice, "Bob");

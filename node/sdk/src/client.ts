@@ -62,6 +62,9 @@ const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 } as cons
 /** `rtype` of command 22. */
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 } as const;
 
+/** How long `deleteAccount` waits for the vault. */
+const VAULT_WAIT_MS = 5000;
+
 /** A session of one account. Add handlers with `on`, then call `connect`. Calls fail with a `TimError`. */
 export class Client extends Management {
   #subscriptions = new Set<string>();
@@ -211,6 +214,29 @@ export class Client extends Management {
   /** Yields the lines of an export: the profile, contacts, rooms and all messages, decrypted. `name` is the login name. */
   exportAccount(name?: string): AsyncGenerator<string> {
     return exportLines(this, name, this.e2ee?.keys);
+  }
+
+  /**
+   * Deletes the account and its sent messages, closes the client, and then deletes its mailboxes, for at most 15 s, and
+   * this device's keys. Mailboxes that remain are an `error` event. A server with an external user database also needs
+   * the login `name`.
+   */
+  async deleteAccount(password: string, name?: string): Promise<void> {
+    const keys = this.e2ee?.keys;
+    // The vault has the other devices' contacts. If it cannot be read, this device's copy has to do.
+    if (keys) await settledWithin(VAULT_WAIT_MS, keys.refresh());
+    // The account goes first, so that a refusal loses nothing and no other device replaces a deleted mailbox.
+    await this.request("deleteAccount", { password, name });
+    this.close();
+    if (!keys || !(await keys.exist())) return;
+    try {
+      const { deleteMailboxes } = await import("./mailbox_connections.ts");
+      await deleteMailboxes(keys, this.#WebSocket ?? WebSocket, this.url);
+    } catch (cause) {
+      const text = `the account was deleted, but some mailboxes may remain until they expire: ${cause}`;
+      this.notify(["error", new TimError("disconnected", text, { reason: "mailboxesRemain", cause })]);
+    }
+    await keys.delete();
   }
 
   /** Sends presence to the given accounts, or else to all friends. Returns false if this client is offline. */
@@ -421,4 +447,12 @@ export class Client extends Management {
     const frames = await this.call({ kind: "query", command: Command.Nodes, payload: { ntype, nodelist } });
     return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
   }
+}
+
+/** Resolves when `work` has succeeded or failed, or after `limitMs`. */
+function settledWithin(limitMs: number, work: Promise<unknown>): Promise<unknown> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, limitMs);
+    work.then(resolve, resolve).finally(() => clearTimeout(timer));
+  });
 }

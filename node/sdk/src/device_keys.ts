@@ -19,6 +19,8 @@ export interface PrivateHost {
   url(): string;
   mailboxInfo(url: string): Promise<string>;
   callMailbox(url: string, request: string): Promise<string>;
+  /** `key` is the same when the module repeats the request. */
+  put(url: string, key: string, request: string): Promise<string>;
   /** Called after the account's identity, its devices or this device's keys have changed. */
   keysChanged(): void;
 }
@@ -121,6 +123,7 @@ export class DeviceKeys {
       url: () => this.privateHost?.url() ?? "",
       mailboxInfo: (url: string) => this.privateHost?.mailboxInfo(url).catch(fail),
       callMailbox: (url: string, request: string) => this.privateHost?.callMailbox(url, request).catch(fail),
+      put: (url: string, key: string, request: string) => this.privateHost?.put(url, key, request).catch(fail),
     };
     try {
       return new Device(host, this.#host.account(), this.#deviceId, state);

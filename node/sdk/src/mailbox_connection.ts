@@ -4,7 +4,10 @@ import type { Socket } from "./connection.ts";
 import { TimError } from "./errors.ts";
 import { Command, decode, encode, type Payload } from "./wire.ts";
 
-/** A device runs one operation at a time, so these limits also bound the delay of its other chats. */
+/** A device runs one operation at a time, so it waits no longer for a contact's cluster. */
+const BRIEF_WAIT_MS = 500;
+/** Late `put`s per cluster. A dropped one is sent again, which is harmless. */
+const PUTS_MAX = 512;
 const CONNECT_TIMEOUT_MS = 5000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const PING_INTERVAL_MS = 15_000;
@@ -21,7 +24,7 @@ export type SocketClass = new (url: string) => Socket;
 export interface MailboxListener {
   /** A subscribed mailbox has new entries, or was deleted. */
   pushed(mailbox: string): void;
-  /** Its subscriptions are lost, or it is up after a failure. Either way, its mailboxes need fetching. */
+  /** Its subscriptions are lost, it is up after a failure, or it has responded late. Its contacts need a poll. */
   interrupted(): void;
   /** It has closed for good, because it is not used. */
   idle(): void;
@@ -31,6 +34,16 @@ interface Response extends Payload {
   event?: object;
   mailbox?: { id?: string };
   mailboxInfo?: { nonce?: string };
+}
+
+/** The connection attempt or request continues. Repeat the operation once `settled` has resolved. */
+export class Late extends TimError {
+  readonly settled: Promise<void>;
+
+  constructor(url: string, settled: Promise<void>) {
+    super("disconnected", `${url} has not responded yet; retry`, { reason: "mailboxesUnreachable" });
+    this.settled = settled;
+  }
 }
 
 export class MailboxConnection {
@@ -48,6 +61,10 @@ export class MailboxConnection {
   #unansweredPings = 0;
   #lastId = 0;
   #pending = new Map<number, (result: Response | TimError) => void>();
+  /** The `put`s whose response the device has not taken, by its key. */
+  #puts = new Map<string, Promise<object>>();
+  /** The number of responses that the device has stopped waiting for. */
+  #late = 0;
   /** The next ping, or the next attempt. */
   #timer?: ReturnType<typeof setTimeout>;
 
@@ -73,12 +90,41 @@ export class MailboxConnection {
   }
 
   /** A refusal is a response. */
-  async call(request: { op: string }): Promise<object> {
+  async call(request: { op: string }): Promise<Payload> {
     if (!this.#isUp) throw this.#unreachable("it is reconnecting");
     this.hasSubscriptions ||= request.op === "fetch";
     const [id, response] = this.#expect(REQUEST_TIMEOUT_MS);
     this.#send(Command.Extension, { ...request, id });
     return response;
+  }
+
+  /** Sends a `put`, unless an earlier call with `key` has, and waits briefly for its response. */
+  async put(key: string, request: { op: string }): Promise<object> {
+    const sent = this.#puts.get(key) ?? this.call(request);
+    if (this.#puts.size >= PUTS_MAX) this.#puts.clear();
+    this.#puts.set(key, sent);
+    const response = await this.briefly(sent);
+    this.#puts.delete(key);
+    return response;
+  }
+
+  /** Fails with `Late` unless `response` settles soon. It does not wait while another one is late. */
+  briefly<Result>(response: Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      let isLate = false;
+      const stopWaiting = () => {
+        isLate = true;
+        this.#late++;
+        reject(new Late(this.#url, settled));
+      };
+      const timer = setTimeout(stopWaiting, this.#late > 0 ? 0 : BRIEF_WAIT_MS);
+      const settled = response.then(resolve, reject).then(() => {
+        clearTimeout(timer);
+        if (!isLate) return;
+        this.#late--;
+        this.#listener.interrupted();
+      });
+    });
   }
 
   close(): void {
@@ -141,6 +187,7 @@ export class MailboxConnection {
       return;
     }
     this.#isUp = true;
+    this.#puts.clear();
     this.#pending.get(this.#lastId)?.(response);
     this.#keepAlive();
     if (this.#failures > 0) this.#listener.interrupted();

@@ -1,9 +1,13 @@
 // The connections without a login: one per cluster. Their URLs come from contacts, and are not trusted.
 
-import { TimError } from "./errors.ts";
+import type { DeviceKeys } from "./device_keys.ts";
+import { Code, TimError } from "./errors.ts";
 import { MailboxConnection, type SocketClass } from "./mailbox_connection.ts";
 
 const CONNECTIONS_MAX = 64;
+const DELETION_MS_MAX = 15_000;
+/** Deletions in flight per cluster. */
+const BATCH_SIZE = 16;
 
 interface Listener {
   /** The URL that the client is logged in at. */
@@ -42,6 +46,17 @@ export class MailboxConnections {
     return connection;
   }
 
+  /** Like the connection's `info`, but waits only briefly for another cluster. */
+  info(url: string): Promise<string> {
+    const connection = this.to(url);
+    return url === this.#listener.url() ? connection.info() : connection.briefly(connection.info());
+  }
+
+  /** Like the connection's `call`, but waits only briefly for another cluster. */
+  put(url: string, key: string, request: { op: string }): Promise<object> {
+    return url === this.#listener.url() ? this.to(url).call(request) : this.to(url).put(key, request);
+  }
+
   skipBackoff(): void {
     for (const connection of this.#all.values()) void connection.connect();
   }
@@ -62,4 +77,26 @@ export class MailboxConnections {
     oldest[1].close();
     this.#all.delete(oldest[0]);
   }
+}
+
+/** Deletes the account's mailboxes on all clusters at once. It needs no login. `home` is the URL of the last one. */
+export async function deleteMailboxes(keys: Pick<DeviceKeys, "run">, WebSocket: SocketClass, home: string) {
+  const urls = await keys.run<string[]>("privateClusters");
+  const connections = new MailboxConnections(WebSocket, { url: () => home, pushed() {}, interrupted() {} });
+  const timer = setTimeout(() => connections.close(), DELETION_MS_MAX);
+  const failed = new Set<string>();
+  const deleteAt = async (url: string) => {
+    const connection = connections.to(url);
+    const requests = await keys.run<string[]>("privateDeletions", { url, text: await connection.connect() });
+    while (requests.length > 0) {
+      const batch = requests.splice(0, BATCH_SIZE).map((request) => connection.call(JSON.parse(request)));
+      for (const { error } of await Promise.all(batch)) {
+        if (error && error.code !== Code.NotFound && error.code !== Code.Dissolved) failed.add(url);
+      }
+    }
+  };
+  await Promise.all(urls.map((url) => deleteAt(url).catch(() => failed.add(url))));
+  clearTimeout(timer);
+  connections.close();
+  if (failed.size > 0) throw new Error(`no confirmation from ${[...failed].join(", ")}`);
 }

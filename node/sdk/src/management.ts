@@ -96,16 +96,6 @@ export class Management extends Messenger {
     await this.request("unregisterPush");
   }
 
-  /**
-   * Deletes the account, its sent messages and this device's keys, and closes the client. A server with an external
-   * user database also needs the login `name`.
-   */
-  async deleteAccount(password: string, name?: string): Promise<void> {
-    await this.request("deleteAccount", { password, name });
-    this.close();
-    if (await this.e2ee?.keys.exist()) await this.e2ee?.keys.delete();
-  }
-
   async #issue(op: string, fields?: object): Promise<{ token: string; expiresAt: number }> {
     const { token, expiresAt } = await this.request(op, fields);
     return { token: required(token, "token"), expiresAt: toMillis(required(expiresAt, "expiresAt")) };

@@ -2,7 +2,7 @@
 
 import type { DeviceKeys } from "./device_keys.ts";
 import { TimError } from "./errors.ts";
-import type { SocketClass } from "./mailbox_connection.ts";
+import { Late, type SocketClass } from "./mailbox_connection.ts";
 import { MailboxConnections } from "./mailbox_connections.ts";
 import type { Event } from "./model.ts";
 import type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
@@ -14,6 +14,8 @@ const RETRY_INTERVAL_MS = 2000;
 const SYNC_INTERVAL_MS = 300_000;
 /** Further pushes in one round have every contact polled. */
 const PUSHES_MAX = 1000;
+/** How often `accept` waits for a slow cluster, while the device runs other operations. */
+const ACCEPT_WAITS_MAX = 3;
 
 export class PrivateContacts {
   #session: Session;
@@ -49,8 +51,9 @@ export class PrivateContacts {
     this.#connections = connections;
     keys.privateHost = {
       url,
-      mailboxInfo: async (at) => connections.to(at).info(),
+      mailboxInfo: async (at) => connections.info(at),
       callMailbox: async (at, request) => JSON.stringify(await connections.to(at).call(JSON.parse(request))),
+      put: async (at, key, request) => JSON.stringify(await connections.put(at, key, JSON.parse(request))),
       keysChanged: () => this.#syncInBackground(),
     };
     this.#timers = [
@@ -95,7 +98,14 @@ export class PrivateContacts {
     const { url, expiresMs } = await this.inspect(invitation);
     // Waiting here does not hold up the device's other operations.
     if (expiresMs > Date.now()) for (const at of [url, this.#session.url]) await this.#connections.to(at).connect();
-    return this.#change("privateAccept", { invitation, name });
+    for (let waits = 0; ; waits++) {
+      try {
+        return await this.#change("privateAccept", { invitation, name });
+      } catch (error) {
+        if (!(error instanceof Late) || waits >= ACCEPT_WAITS_MAX) throw error;
+        await error.settled;
+      }
+    }
   }
 
   /** Resolves once the message is saved on this device. If it is `pending`, the client delivers it later: do not repeat it. */

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
-import { MailboxConnections } from "../dist/mailbox_connections.js";
+import { setImmediate } from "node:timers/promises";
+import { deleteMailboxes, MailboxConnections } from "../dist/mailbox_connections.js";
 
+const HOME = "wss://home.test/tim";
 const PEER = "wss://peer.test/tim";
 const UNREACHABLE = { kind: "disconnected", reason: "mailboxesUnreachable" };
 
@@ -49,8 +51,9 @@ function setUp(context) {
       this.answer({ mailboxInfo: { nonce } });
     }
   }
-  const listener = { url: () => "wss://home.test/tim", pushed() {}, interrupted: (url) => interrupted.push(url) };
-  return { connections: new MailboxConnections(WebSocket, listener), sockets, interrupted, clock, nextTimer };
+  const listener = { url: () => HOME, pushed() {}, interrupted: (url) => interrupted.push(url) };
+  const connections = new MailboxConnections(WebSocket, listener);
+  return { connections, WebSocket, sockets, interrupted, clock, nextTimer };
 }
 
 test("a lost connection fails fast, backs off up to 30 s, and has its mailboxes fetched again", async (context) => {
@@ -99,4 +102,46 @@ test("a contact's URL cannot drop TLS, and connections are limited", (context) =
   assert.deepEqual([sockets[0].isClosed, sockets.filter(({ isClosed }) => !isClosed).length], [true, 64]);
   connections.close();
   assert.deepEqual([clock.timers.size, sockets.every(({ isClosed }) => isClosed)], [0, true]);
+});
+
+test("the device waits 500 ms for a contact's cluster, and a retry gets the late response", async (context) => {
+  const { connections, sockets, interrupted, nextTimer } = setUp(context);
+  const put = (key) => connections.put(PEER, key, { op: "put" });
+  const isLate = (call, waitMs) => {
+    assert.equal(nextTimer(), waitMs);
+    return assert.rejects(call, UNREACHABLE);
+  };
+  await isLate(connections.info(PEER), 500);
+  sockets[0].greet("nonce");
+  await setImmediate();
+  await isLate(put("one"), 500);
+  await isLate(put("one"), 0);
+  assert.deepEqual(interrupted.splice(0), [PEER]);
+  sockets[0].answer({ late: true });
+  await setImmediate();
+  assert.ok(interrupted.includes(PEER) && (await put("one")).late);
+  assert.equal(sockets[0].sent.filter(({ op }) => op === "put").length, 1);
+  await isLate(put("one"), 500);
+});
+
+test("deleting mailboxes ends after 15 s, and names the clusters that have not confirmed", async (context) => {
+  const { WebSocket, sockets, clock, nextTimer } = setUp(context);
+  const requests = Array(17).fill('{"op":"deleteMailbox"}');
+  const run = async (operation) => (operation === "privateClusters" ? [PEER, HOME] : [...requests]);
+  const deleting = deleteMailboxes({ run }, WebSocket, HOME);
+  const respond = async (socket, fields) => {
+    await setImmediate();
+    for (const { id } of socket.sent.splice(1)) socket.push(JSON.stringify({ id, ...fields }));
+    await setImmediate();
+  };
+  await setImmediate();
+  const [peer, home] = sockets;
+  for (const socket of sockets) socket.greet("nonce");
+  await respond(home, {});
+  await respond(home, { error: { code: 4108 } });
+  clock.now = 9000;
+  await respond(peer, {});
+  nextTimer();
+  await assert.rejects(deleting, { message: `no confirmation from ${PEER}` });
+  assert.deepEqual([clock.now, clock.timers.size, peer.isClosed, home.isClosed], [15_000, 0, true, true]);
 });

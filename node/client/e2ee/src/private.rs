@@ -21,7 +21,7 @@ use serde::Serialize;
 
 pub use history::Message;
 pub use invitation::{Inviter, inspect, is_invitation};
-pub use mailbox::MailboxHost;
+pub use mailbox::{MailboxHost, Mailboxes};
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
 pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;

@@ -33,6 +33,7 @@ Banned: 20,
 };
 const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 };
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 };
+const VAULT_WAIT_MS = 5000;
 export class Client extends Management {
 #subscriptions = new Set();
 #WebSocket;
@@ -141,6 +142,24 @@ return (await keys.run("privateContacts")).length > 0;
 }
 exportAccount(name) {
 return exportLines(this, name, this.e2ee?.keys);
+}
+async deleteAccount(password, name) {
+const keys = this.e2ee?.keys;
+if (keys)
+await settledWithin(VAULT_WAIT_MS, keys.refresh());
+await this.request("deleteAccount", { password, name });
+this.close();
+if (!keys || !(await keys.exist()))
+return;
+try {
+const { deleteMailboxes } = await import("./mailbox_connections.js");
+await deleteMailboxes(keys, this.#WebSocket ?? WebSocket, this.url);
+}
+catch (cause) {
+const text = `the account was deleted, but some mailboxes may remain until they expire: ${cause}`;
+this.notify(["error", new TimError("disconnected", text, { reason: "mailboxesRemain", cause })]);
+}
+await keys.delete();
 }
 sendPresence(presence, to) {
 return this.post(to ? Command.Presence : Command.Broadcast, { ...presence, toList: to });
@@ -300,4 +319,10 @@ return new Map();
 const frames = await this.call({ kind: "query", command: Command.Nodes, payload: { ntype, nodelist } });
 return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
 }
+}
+function settledWithin(limitMs, work) {
+return new Promise((resolve) => {
+const timer = setTimeout(resolve, limitMs);
+work.then(resolve, resolve).finally(() => clearTimeout(timer));
+});
 }

@@ -92,6 +92,7 @@ save: (next) => this.#save(next).catch(fail),
 url: () => this.privateHost?.url() ?? "",
 mailboxInfo: (url) => this.privateHost?.mailboxInfo(url).catch(fail),
 callMailbox: (url, request) => this.privateHost?.callMailbox(url, request).catch(fail),
+put: (url, key, request) => this.privateHost?.put(url, key, request).catch(fail),
 };
 try {
 return new Device(host, this.#host.account(), this.#deviceId, state);

@@ -1,6 +1,8 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
 import { Command, decode, encode } from "./wire.js";
+const BRIEF_WAIT_MS = 500;
+const PUTS_MAX = 512;
 const CONNECT_TIMEOUT_MS = 5000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const PING_INTERVAL_MS = 15_000;
@@ -9,6 +11,13 @@ const BACKOFF_MS_MAX = 30_000;
 const IDLE_MS = 300_000;
 const FRAME_BYTES_MAX = 1 << 20;
 const OPEN = 1;
+export class Late extends TimError {
+settled;
+constructor(url, settled) {
+super("disconnected", `${url} has not responded yet; retry`, { reason: "mailboxesUnreachable" });
+this.settled = settled;
+}
+}
 export class MailboxConnection {
 usedAt = performance.now();
 hasSubscriptions = false;
@@ -23,6 +32,8 @@ hasSubscriptions = false;
 #unansweredPings = 0;
 #lastId = 0;
 #pending = new Map();
+#puts = new Map();
+#late = 0;
 #timer;
 constructor(url, WebSocket, listener) {
 this.#url = url;
@@ -49,6 +60,33 @@ this.hasSubscriptions ||= request.op === "fetch";
 const [id, response] = this.#expect(REQUEST_TIMEOUT_MS);
 this.#send(Command.Extension, { ...request, id });
 return response;
+}
+async put(key, request) {
+const sent = this.#puts.get(key) ?? this.call(request);
+if (this.#puts.size >= PUTS_MAX)
+this.#puts.clear();
+this.#puts.set(key, sent);
+const response = await this.briefly(sent);
+this.#puts.delete(key);
+return response;
+}
+briefly(response) {
+return new Promise((resolve, reject) => {
+let isLate = false;
+const stopWaiting = () => {
+isLate = true;
+this.#late++;
+reject(new Late(this.#url, settled));
+};
+const timer = setTimeout(stopWaiting, this.#late > 0 ? 0 : BRIEF_WAIT_MS);
+const settled = response.then(resolve, reject).then(() => {
+clearTimeout(timer);
+if (!isLate)
+return;
+this.#late--;
+this.#listener.interrupted();
+});
+});
 }
 close() {
 this.#isClosed = true;
@@ -112,6 +150,7 @@ this.#fail(`it offers no mailboxes${error?.info ? ` (${error.info})` : ""}`);
 return;
 }
 this.#isUp = true;
+this.#puts.clear();
 this.#pending.get(this.#lastId)?.(response);
 this.#keepAlive();
 if (this.#failures > 0)

@@ -1,7 +1,9 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-import { TimError } from "./errors.js";
+import { Code, TimError } from "./errors.js";
 import { MailboxConnection } from "./mailbox_connection.js";
 const CONNECTIONS_MAX = 64;
+const DELETION_MS_MAX = 15_000;
+const BATCH_SIZE = 16;
 export class MailboxConnections {
 #all = new Map();
 #isClosed = false;
@@ -31,6 +33,13 @@ idle: () => this.#all.delete(url),
 this.#all.set(url, connection);
 return connection;
 }
+info(url) {
+const connection = this.to(url);
+return url === this.#listener.url() ? connection.info() : connection.briefly(connection.info());
+}
+put(url, key, request) {
+return url === this.#listener.url() ? this.to(url).call(request) : this.to(url).put(key, request);
+}
 skipBackoff() {
 for (const connection of this.#all.values())
 void connection.connect();
@@ -50,4 +59,26 @@ throw new TimError("queueFull", `this account has mailboxes on ${CONNECTIONS_MAX
 oldest[1].close();
 this.#all.delete(oldest[0]);
 }
+}
+export async function deleteMailboxes(keys, WebSocket, home) {
+const urls = await keys.run("privateClusters");
+const connections = new MailboxConnections(WebSocket, { url: () => home, pushed() { }, interrupted() { } });
+const timer = setTimeout(() => connections.close(), DELETION_MS_MAX);
+const failed = new Set();
+const deleteAt = async (url) => {
+const connection = connections.to(url);
+const requests = await keys.run("privateDeletions", { url, text: await connection.connect() });
+while (requests.length > 0) {
+const batch = requests.splice(0, BATCH_SIZE).map((request) => connection.call(JSON.parse(request)));
+for (const { error } of await Promise.all(batch)) {
+if (error && error.code !== Code.NotFound && error.code !== Code.Dissolved)
+failed.add(url);
+}
+}
+};
+await Promise.all(urls.map((url) => deleteAt(url).catch(() => failed.add(url))));
+clearTimeout(timer);
+connections.close();
+if (failed.size > 0)
+throw new Error(`no confirmation from ${[...failed].join(", ")}`);
 }

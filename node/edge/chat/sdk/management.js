@@ -62,12 +62,6 @@ await this.request("registerPush", { provider, address });
 async unregisterPush() {
 await this.request("unregisterPush");
 }
-async deleteAccount(password, name) {
-await this.request("deleteAccount", { password, name });
-this.close();
-if (await this.e2ee?.keys.exist())
-await this.e2ee?.keys.delete();
-}
 async #issue(op, fields) {
 const { token, expiresAt } = await this.request(op, fields);
 return { token: required(token, "token"), expiresAt: toMillis(required(expiresAt, "expiresAt")) };

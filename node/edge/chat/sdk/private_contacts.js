@@ -1,9 +1,11 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
+import { Late } from "./mailbox_connection.js";
 import { MailboxConnections } from "./mailbox_connections.js";
 const RETRY_INTERVAL_MS = 2000;
 const SYNC_INTERVAL_MS = 300_000;
 const PUSHES_MAX = 1000;
+const ACCEPT_WAITS_MAX = 3;
 export class PrivateContacts {
 #session;
 #keys;
@@ -36,8 +38,9 @@ void this.#poll();
 this.#connections = connections;
 keys.privateHost = {
 url,
-mailboxInfo: async (at) => connections.to(at).info(),
+mailboxInfo: async (at) => connections.info(at),
 callMailbox: async (at, request) => JSON.stringify(await connections.to(at).call(JSON.parse(request))),
+put: async (at, key, request) => JSON.stringify(await connections.put(at, key, JSON.parse(request))),
 keysChanged: () => this.#syncInBackground(),
 };
 this.#timers = [
@@ -72,7 +75,16 @@ const { url, expiresMs } = await this.inspect(invitation);
 if (expiresMs > Date.now())
 for (const at of [url, this.#session.url])
 await this.#connections.to(at).connect();
-return this.#change("privateAccept", { invitation, name });
+for (let waits = 0;; waits++) {
+try {
+return await this.#change("privateAccept", { invitation, name });
+}
+catch (error) {
+if (!(error instanceof Late) || waits >= ACCEPT_WAITS_MAX)
+throw error;
+await error.settled;
+}
+}
 }
 send(contact, text, replyTo) {
 return this.#change("privateSend", { contact, text, replyTo });

@@ -12,7 +12,8 @@ use crate::crypto::{self, Signer};
 use crate::encoding::{Bytes, Key, to_hex};
 use crate::private::conversation::Conversation;
 use crate::private::history::{self, ID_LENGTH, Item};
-use crate::private::{Contact, ContactState, Event, MailboxHost, Message};
+use crate::private::mailbox::is_valid_url;
+use crate::private::{Contact, ContactState, Event, MailboxHost, Mailboxes, Message};
 use crate::vault::Pairing;
 use crate::{Error, Host};
 
@@ -99,6 +100,22 @@ impl<H: Host> Device<H> {
             }
         }
         events
+    }
+
+    /// Returns the account's mailboxes by cluster, as far as this device's copy of the vault has them. Makes no request.
+    pub fn private_mailboxes(&self) -> Vec<Mailboxes> {
+        let mut clusters: Vec<Mailboxes> = Vec::new();
+        let inboxes = self.pairings().flat_map(|pairing| &pairing.inboxes);
+        for inbox in inboxes.filter(|inbox| !inbox.deleted && is_valid_url(&inbox.url)) {
+            match clusters.iter_mut().find(|cluster| cluster.url == inbox.url) {
+                Some(cluster) => cluster.inboxes.push(inbox.clone()),
+                None => clusters.push(Mailboxes {
+                    url: inbox.url.clone(),
+                    inboxes: vec![inbox.clone()],
+                }),
+            }
+        }
+        clusters
     }
 
     fn describe(&self, pairing: &Pairing) -> Contact {

@@ -33,6 +33,14 @@ pub trait MailboxHost: Host {
 
     /// Like [`Host::call`], on the connection to `url`.
     fn call_mailbox(&self, url: &str, request: String) -> impl Future<Output = Result<String, HostError>>;
+
+    /// Like [`Self::call_mailbox`], for a `put`.
+    ///
+    /// To free the device, a host may fail before a slow response arrives. The retry has the same `key`, and should get that
+    /// response instead of being sent. `key` is a hash of the plaintext, and must not leave the device.
+    fn put(&self, url: &str, _key: &str, request: String) -> impl Future<Output = Result<String, HostError>> {
+        self.call_mailbox(url, request)
+    }
 }
 
 /// Whether `url` is a WebSocket URL without credentials, query, fragment or escapes, which every parser reads alike.
@@ -103,6 +111,27 @@ impl Inbox {
     }
 }
 
+/// An account's mailboxes on one cluster. Deleting them needs no login, so it works after the account has been deleted.
+pub struct Mailboxes {
+    pub(crate) url: String,
+    pub(crate) inboxes: Vec<Inbox>,
+}
+
+impl Mailboxes {
+    /// Returns the cluster's URL.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns the JSON requests that delete them, for the connection that has sent `info` as its response to `mailboxInfo`.
+    pub fn deletions(&self, info: &str) -> Result<Vec<String>, Error> {
+        let connection = Connection::new(&self.url, Ok(info.to_owned()))?;
+        let request = |inbox| to_request("deleteMailbox", connection.as_reader(inbox));
+        Ok(self.inboxes.iter().map(request).collect())
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Info {
@@ -164,6 +193,10 @@ struct Arguments {
     subscribe: Option<bool>,
 }
 
+fn to_request(op: &str, mailbox: Arguments) -> String {
+    to_json_text(&Request { op, mailbox })
+}
+
 /// A contact may run the cluster, so the text of a refusal is made safe to print.
 fn parse(response: Result<String, HostError>) -> Result<Response, Error> {
     let text = response.map_err(Error::Host)?;
@@ -190,10 +223,13 @@ impl Connection {
         if !is_valid_url(url) {
             return Err(Error::InvalidUrl);
         }
-        let info = parse(host.mailbox_info(url).await)?.mailbox_info;
+        Self::new(url, host.mailbox_info(url).await)
+    }
+
+    fn new(url: &str, info: Result<String, HostError>) -> Result<Self, Error> {
         Ok(Self {
             url: url.to_owned(),
-            info: info.ok_or(Error::InvalidResponse)?,
+            info: parse(info)?.mailbox_info.ok_or(Error::InvalidResponse)?,
         })
     }
 
@@ -222,11 +258,13 @@ impl Connection {
         self.call(host, "createMailbox", arguments).await.map(drop)
     }
 
-    /// With `invitation`, the seed of an invitation's write key, replaces that key with the outbox's.
+    /// With `invitation`, the seed of an invitation's write key, replaces that key with the outbox's. For `key`, see
+    /// [`MailboxHost::put`].
     pub(crate) async fn put(
         &self,
         host: &impl MailboxHost,
         outbox: &Outbox,
+        key: Key,
         data: Vec<u8>,
         invitation: Option<Key>,
     ) -> Result<(), Error> {
@@ -235,7 +273,8 @@ impl Connection {
             write_key: invitation.map(|_| public_key(outbox.writer)),
             ..self.proof(outbox.id, invitation.unwrap_or(outbox.writer))
         };
-        self.call(host, "put", arguments).await.map(drop)
+        let (key, request) = (key.to_base64(), to_request("put", arguments));
+        parse(host.put(&self.url, &key, request).await).map(drop)
     }
 
     pub(crate) async fn fetch(
@@ -294,7 +333,6 @@ impl Connection {
     }
 
     async fn call(&self, host: &impl MailboxHost, op: &str, mailbox: Arguments) -> Result<Response, Error> {
-        let request = to_json_text(&Request { op, mailbox });
-        parse(host.call_mailbox(&self.url, request).await)
+        parse(host.call_mailbox(&self.url, to_request(op, mailbox)).await)
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::to_string;
 use tim_e2ee::network::{self, Join, JoinMode};
-use tim_e2ee::private::{self, MailboxHost};
+use tim_e2ee::private::{self, MailboxHost, Mailboxes};
 use tim_e2ee::{Chat, Content, Decrypted, Host, HostError, Incoming, State};
 use wasm_bindgen::prelude::*;
 
@@ -28,6 +28,9 @@ extern "C" {
 
     #[wasm_bindgen(method, catch, js_name = callMailbox)]
     async fn js_call_mailbox(this: &JsHost, url: &str, request: &str) -> Result<JsValue, JsValue>;
+
+    #[wasm_bindgen(method, catch, js_name = put)]
+    async fn js_put(this: &JsHost, url: &str, key: &str, request: &str) -> Result<JsValue, JsValue>;
 
     #[wasm_bindgen(js_namespace = Date)]
     fn now() -> f64;
@@ -68,6 +71,10 @@ impl MailboxHost for JsHost {
 
     async fn call_mailbox(&self, url: &str, request: String) -> Result<String, HostError> {
         text_of(self.js_call_mailbox(url, &request).await)
+    }
+
+    async fn put(&self, url: &str, key: &str, request: String) -> Result<String, HostError> {
+        text_of(self.js_put(url, key, &request).await)
     }
 }
 
@@ -214,6 +221,17 @@ async fn run_private(
                 it.before.as_deref(),
                 limit,
             )?)?);
+        }
+        "privateClusters" => {
+            let clusters = device.private_mailboxes();
+            let urls: Vec<_> = clusters.iter().map(Mailboxes::url).collect();
+            return Ok(to_string(&urls)?);
+        }
+        "privateDeletions" => {
+            let clusters = device.private_mailboxes();
+            let cluster = clusters.iter().find(|cluster| cluster.url() == it.url);
+            let requests = cluster.map(|cluster| cluster.deletions(&it.text)).transpose()?;
+            return Ok(to_string(&requests.unwrap_or_default())?);
         }
         "privateInspect" => return Ok(to_string(&private::inspect(invitation)?)?),
         "privateInvite" => return Ok(to_string(&device.private_invite(&it.name).await?)?),

@@ -1,13 +1,16 @@
 //! Putting entries in a private contact's mailbox, and their copies in the own one.
 
 use super::Identity;
-use crate::crypto::Address;
-use crate::encoding::Key;
+use crate::crypto::{self, Address};
+use crate::encoding::{Key, to_json};
 use crate::private::MailboxHost;
 use crate::private::entry::{self, Card, Envelope};
 use crate::private::mailbox::{self, Inbox, Outbox};
 use crate::vault::{Pairing, Peer};
 use crate::{Device, Error};
+
+/// After this time, a poll leaves the rest of the queue to the next one, so that a slow cluster does not occupy the device.
+const DELIVERY_MS_MAX: u64 = 500;
 
 /// The two sides of a contact that can be written to.
 struct Sides {
@@ -85,6 +88,7 @@ impl<H: MailboxHost> Device<H> {
         if !self.conversation(contact).is_reachable(pairing) {
             return Ok(());
         }
+        let started_ms = self.host.now_ms();
         if self.conversation(contact).must_announce(pairing, stamp) {
             self.put(&sides.card(None), peer.reader, &peer.outbox, None)
                 .await?;
@@ -102,6 +106,9 @@ impl<H: MailboxHost> Device<H> {
             conversation.undelivered.remove(0);
             conversation.uncopied.push(id.clone());
             self.private.changed.insert((contact.to_owned(), id));
+            if self.host.now_ms().abs_diff(started_ms) >= DELIVERY_MS_MAX {
+                break;
+            }
         }
         Ok(())
     }
@@ -159,7 +166,10 @@ impl<H: MailboxHost> Device<H> {
         invitation: Option<Key>,
     ) -> Result<(), Error> {
         let connection = self.connect(&outbox.url).await?;
-        let data = entry::seal(&self.olm.sign(envelope), reader, outbox).ok_or(Error::InactiveContact)?;
-        connection.put(&self.host, outbox, data, invitation).await
+        let signed = self.olm.sign(envelope);
+        let data = entry::seal(&signed, reader, outbox).ok_or(Error::InactiveContact)?;
+        // `data` differs each time.
+        let key = crypto::sha256(&[signed, to_json(&reader), to_json(outbox)].concat());
+        connection.put(&self.host, outbox, key, data, invitation).await
     }
 }

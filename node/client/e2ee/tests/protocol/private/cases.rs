@@ -334,6 +334,47 @@ fn history_limit_evicts_from_the_largest_conversation_for_good() {
 }
 
 #[test]
+fn history_limit_keeps_the_newest_messages_of_many_small_conversations() {
+    let mut it = pair();
+    let id = |order: usize| format!("b{order:015x}");
+    let item = |order| json!({"id": id(order), "order": order, "text": "x".repeat(4_000)});
+    let items: Value = (1..=10).map(|order| (id(order), item(order))).collect();
+    let others: Vec<String> = (0..110).map(|index| format!("{index:016x}")).collect();
+    let mut state: Value = serde_json::from_str(&it.alice.saved_state()).unwrap();
+    for contact in &others {
+        state["private"]["conversations"][contact] = json!({"history": {"items": items}});
+    }
+    it.alice.restart_with(&state.to_string());
+    it.alice.poll(&it.to_bob);
+
+    let state: Value = serde_json::from_str(&it.alice.saved_state()).unwrap();
+    let kept = |order| {
+        let history = |contact: &String| &state["private"]["conversations"][contact]["history"];
+        let has_it = |contact: &&String| history(contact)["items"].get(id(order)).is_some();
+        others.iter().filter(has_it).count()
+    };
+    assert!(kept(1) < others.len());
+    assert_eq!(kept(10), others.len());
+}
+
+#[test]
+fn slow_cluster_gets_a_long_queue_in_several_polls() {
+    let mut it = pair();
+    let texts = ["1", "2", "3"];
+    it.network.cluster(1).is_down = true;
+    for text in texts {
+        it.alice.send(&it.to_bob, text);
+    }
+    it.network.cluster(1).is_down = false;
+    it.network.cluster(1).latency_ms = 300;
+    it.alice.poll(&it.to_bob);
+    assert_eq!(it.alice.contact(&it.to_bob).pending, 1);
+    it.alice.work();
+    it.bob.poll(&it.to_alice);
+    assert_eq!(it.bob.texts(&it.to_alice), texts);
+}
+
+#[test]
 fn contact_cannot_change_the_users_messages_or_hide_an_edit() {
     let Pair {
         network,

@@ -66,6 +66,7 @@ pub(crate) struct Cluster {
     pub events: BTreeMap<usize, Vec<Value>>,
     pub entries_max: usize,
     pub is_down: bool,
+    pub latency_ms: u64,
     /// Whether an invitation admits every guest, as in data centres that are cut off.
     pub is_split: bool,
     /// Adds old, later and foreign entries to each page.
@@ -102,6 +103,7 @@ impl Cluster {
             events: BTreeMap::new(),
             entries_max: 8_192,
             is_down: false,
+            latency_ms: 0,
             is_split: false,
             liar: None,
             tags_tokens: false,

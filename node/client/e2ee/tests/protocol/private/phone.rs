@@ -139,8 +139,9 @@ impl MailboxHost for Wires {
     fn call_mailbox(&self, url: &str, request: String) -> impl Future<Output = Result<String, HostError>> {
         let request = serde_json::from_str(&request).unwrap();
         ready(self.step(true, || {
-            Ok(self
-                .cluster(url)?
+            let mut cluster = self.cluster(url)?;
+            self.network.advance(cluster.latency_ms);
+            Ok(cluster
                 .answer(self.connection, &request, self.now_ms())
                 .to_string())
         }))
