@@ -152,6 +152,11 @@ impl MailboxHost for ClientHost {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
         to_json(Box::pin(self.mailboxes.lock().await.call(url, request)).await)
     }
+
+    async fn put(&self, url: &str, key: &str, request: String) -> Result<String, HostError> {
+        let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
+        to_json(Box::pin(self.mailboxes.lock().await.put(url, key, request)).await?)
+    }
 }
 
 /// Returns a refusal as a response, as the device expects it.

@@ -67,6 +67,7 @@ impl Client {
     }
 
     /// Deletes this account and the messages that it has sent, and ends its sessions. It takes the login's name and password.
+    /// [`Encryption::delete_account`](crate::encryption::Encryption::delete_account) also deletes its mailboxes.
     ///
     /// # Errors
     /// As [`Self::call`]: 4105 if the password is wrong.

@@ -85,6 +85,24 @@ impl MailboxConnection {
         })
     }
 
+    /// Tries each address once, starting at a random one. That spreads the clients, and gets past one that does not respond.
+    pub(super) async fn open_any(
+        mut server: Server,
+        on_page: impl FnMut(TimMailbox) + Clone + Send + 'static,
+    ) -> Result<Self, ConnectError> {
+        let first = rand::random_range(0..server.addresses.len().max(1));
+        server.addresses.rotate_left(first);
+        let mut last = ConnectError::NoAddress;
+        for address in &server.addresses {
+            let on_page = on_page.clone();
+            match Self::open(&server, address, on_page).await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
     /// The nonce that signatures on this connection cover, and the node's limits.
     #[must_use]
     pub const fn info(&self) -> &TimMailboxInfo {

@@ -21,7 +21,9 @@
 //! # }
 //! ```
 
+mod background;
 mod connection;
+mod deletion;
 mod pool;
 mod target;
 mod task;
@@ -33,13 +35,17 @@ use tim_e2ee::Error;
 use tokio::sync::mpsc;
 
 use crate::encryption::Encryption;
+use background::Late;
 
 pub use connection::MailboxConnection;
 pub(crate) use pool::Pool;
 pub use task::{PrivateEvent, PrivateEvents};
 pub use tim_e2ee::private::{Contact, ContactState, Invitation, Inviter, Message, inspect, is_invitation};
 
-/// Options of [`Encryption::private_contacts`].
+/// How often `accept` waits for a slow cluster, with the device unlocked. It needs one connection and one request.
+const ACCEPT_WAITS_MAX: usize = 4;
+
+/// Options of [`Encryption::private_contacts`] and [`Encryption::delete_account`].
 #[derive(Debug, Clone, Default)]
 pub struct PrivateOptions {
     tls: Option<Arc<ClientConfig>>,
@@ -127,7 +133,15 @@ impl PrivateContacts {
     /// [`Error::UsedInvitation`], [`Error::ExpiredInvitation`], [`Error::WithdrawnInvitation`] or
     /// [`Error::DamagedInvitation`], and as [`Self::invite`].
     pub async fn accept(&self, invitation: &str, name: &str) -> Result<String, Error> {
-        on_device!(self.private_accept(invitation, name))
+        let mut waits = 0;
+        loop {
+            let result = on_device!(self.private_accept(invitation, name));
+            match result.as_ref().err().and_then(Late::of) {
+                Some(late) if waits < ACCEPT_WAITS_MAX => late.ended().await,
+                _ => return result,
+            }
+            waits += 1;
+        }
     }
 
     /// Sends a text, optionally in reply to a message.
@@ -205,7 +219,7 @@ impl PrivateContacts {
     /// Fetches the contact's new messages and sends the pending ones now, instead of in the background.
     ///
     /// # Errors
-    /// A cluster is unreachable or refuses.
+    /// A cluster is unreachable or refuses, or the contact's cluster has not responded within 500 ms.
     pub async fn poll(&self, contact: &str) -> Result<(), Error> {
         on_device!(self.private_poll(contact))
     }

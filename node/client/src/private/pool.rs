@@ -1,7 +1,7 @@
 //! A device's connections without a login, one per cluster.
 //!
-//! Requests hold the device's lock, so they wait only briefly for a cluster that has failed before. The attempt to connect
-//! continues in the background.
+//! Requests hold the device's lock, so they wait only briefly for a contact's cluster, or one that has failed before. The
+//! connection attempt or `put` continues in the background, and a later poll takes its result.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, PoisonError};
@@ -13,17 +13,18 @@ use tim_e2ee::HostError;
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxInfo};
 use tim_wire::extension::{TimRequest, TimResponse};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
+use super::background::{Background, Late};
 use super::connection::MailboxConnection;
 use super::target;
 use crate::backoff::Backoff;
 use crate::{Address, ConnectError, ReconnectPolicy, RequestError, Server};
 
 const CLUSTERS_MAX: usize = 64;
-/// How long a request waits for a connection to a cluster that has failed before.
-const RETRY_WAIT: Duration = Duration::from_millis(500);
+const BRIEF_WAIT: Duration = Duration::from_millis(500);
+/// Late `put`s per cluster. A dropped one is sent again, which is harmless.
+const PUTS_MAX: usize = 512;
 /// A connection without subscriptions is closed after this time without a request.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 const BACKOFF: ReconnectPolicy = ReconnectPolicy {
@@ -32,6 +33,8 @@ const BACKOFF: ReconnectPolicy = ReconnectPolicy {
     attempts_max: None,
 };
 
+type Response = Result<TimResponse, RequestError>;
+
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     own: Vec<Server>,
@@ -39,7 +42,7 @@ pub(crate) struct Pool {
     pages: Option<mpsc::Sender<TimMailbox>>,
     /// By their first address.
     clusters: HashMap<Address, Cluster>,
-    /// The URLs whose subscriptions have ended, or that are reachable again.
+    /// The URLs whose subscriptions have ended, or that have responded late.
     changed: BTreeSet<String>,
 }
 
@@ -49,7 +52,9 @@ struct Cluster {
     urls: BTreeSet<String>,
     connection: Option<MailboxConnection>,
     subscriptions: Subscriptions,
-    dial: Option<Dial>,
+    dial: Option<Background<Result<MailboxConnection, ConnectError>>>,
+    /// The late `put`s whose response the device has not taken, by its key.
+    puts: HashMap<String, Background<Response>>,
     /// Failures since the last response.
     failures: u32,
     last_error: String,
@@ -60,15 +65,6 @@ struct Cluster {
 /// The mailboxes that a connection may send events for, or `None` once an event was dropped.
 #[derive(Debug, Clone)]
 struct Subscriptions(Arc<std::sync::Mutex<Option<HashSet<Bytes>>>>);
-
-#[derive(Debug)]
-struct Dial(JoinHandle<Result<MailboxConnection, ConnectError>>);
-
-impl Drop for Dial {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
 
 impl Subscriptions {
     fn new() -> Self {
@@ -118,7 +114,7 @@ impl Pool {
     /// Drops broken and idle connections. Returns the URLs whose contacts must be polled again.
     pub(super) fn sweep(&mut self) -> BTreeSet<String> {
         for cluster in self.clusters.values_mut() {
-            if cluster.drop_broken() || cluster.dial.as_ref().is_some_and(|dial| dial.0.is_finished()) {
+            if cluster.drop_broken() || cluster.has_responded() {
                 self.changed.append(&mut cluster.urls);
             }
         }
@@ -133,6 +129,11 @@ impl Pool {
         if !self.clusters.contains_key(&key) {
             self.make_room()?;
         }
+        let first_wait = if self.is_own(&key) {
+            server.connect_timeout
+        } else {
+            BRIEF_WAIT
+        };
         let cluster = self.clusters.entry(key).or_insert_with(Cluster::new);
         if cluster.drop_broken() {
             self.changed.append(&mut cluster.urls);
@@ -140,7 +141,7 @@ impl Pool {
         cluster.urls.insert(url.to_owned());
         cluster.used_at = Instant::now();
         if cluster.connection.is_none() {
-            cluster.connect(server, pages).await;
+            cluster.connect(server, first_wait, pages).await?;
         }
         match &cluster.connection {
             Some(connection) => Ok(connection.info().clone()),
@@ -149,7 +150,7 @@ impl Pool {
     }
 
     /// Opens no connection, because the request is signed for the one of the last [`Self::info`].
-    pub(crate) async fn call(&mut self, url: &str, request: TimRequest) -> Result<TimResponse, RequestError> {
+    pub(crate) async fn call(&mut self, url: &str, request: TimRequest) -> Response {
         let key = self.resolve(url).map_err(|_| RequestError::Disconnected)?.0;
         let cluster = self.clusters.get_mut(&key).ok_or(RequestError::Disconnected)?;
         let connection = cluster.connection.as_ref().ok_or(RequestError::Disconnected)?;
@@ -157,15 +158,27 @@ impl Pool {
         if let Some(id) = subscription.and_then(|fields| fields.id.clone()) {
             (cluster.subscriptions).with(|subscribed| subscribed.as_mut().map(|ids| ids.insert(id)));
         }
-        let result = connection.call(request).await;
-        match &result {
-            Ok(_) | Err(RequestError::Rejected(_)) => cluster.failures = 0,
-            Err(error) => {
-                cluster.fail(format!("{key}: {error}"));
-                self.changed.append(&mut cluster.urls);
-            }
-        }
-        result
+        let response = connection.call(request).await;
+        self.changed.append(&mut cluster.record(&key, &response));
+        response
+    }
+
+    /// Like [`Self::call`], for [`MailboxHost::put`](tim_e2ee::private::MailboxHost::put).
+    pub(crate) async fn put(&mut self, url: &str, key: &str, request: TimRequest) -> Result<Response, Late> {
+        let address = self.resolve(url).ok().map(|(address, _)| address);
+        let Some(address) = address.filter(|address| !self.is_own(address)) else {
+            return Ok(self.call(url, request).await);
+        };
+        let Some(cluster) = self.clusters.get_mut(&address) else {
+            return Ok(Err(RequestError::Disconnected));
+        };
+        let response = cluster.put(key, request).await?;
+        self.changed.append(&mut cluster.record(&address, &response));
+        Ok(response)
+    }
+
+    fn is_own(&self, address: &Address) -> bool {
+        self.own.iter().any(|server| server.addresses.contains(address))
     }
 
     fn resolve(&self, url: &str) -> Result<(Address, Server), HostError> {
@@ -198,6 +211,7 @@ impl Cluster {
             connection: None,
             subscriptions: Subscriptions::new(),
             dial: None,
+            puts: HashMap::new(),
             failures: 0,
             last_error: String::new(),
             retry_at: Instant::now(),
@@ -219,6 +233,20 @@ impl Cluster {
             .is_some()
     }
 
+    /// Drops the connection unless the cluster has responded. Returns the URLs that this affects.
+    fn record(&mut self, address: &Address, response: &Response) -> BTreeSet<String> {
+        match response {
+            Ok(_) | Err(RequestError::Rejected(_)) => {
+                self.failures = 0;
+                BTreeSet::new()
+            }
+            Err(error) => {
+                self.fail(format!("{address}: {error}"));
+                std::mem::take(&mut self.urls)
+            }
+        }
+    }
+
     fn fail(&mut self, error: String) {
         let mut backoff = Backoff::new(BACKOFF, 1, 0).after_quick_breaks(self.failures);
         let wait = backoff
@@ -229,50 +257,61 @@ impl Cluster {
         self.retry_at = Instant::now() + wait;
     }
 
-    /// Sets either the connection or the last error.
-    async fn connect(&mut self, mut server: Server, pages: mpsc::Sender<TimMailbox>) {
+    /// Sets either the connection or the last error, unless the first attempt takes longer than `first_wait`.
+    async fn connect(
+        &mut self,
+        server: Server,
+        first_wait: Duration,
+        pages: mpsc::Sender<TimMailbox>,
+    ) -> Result<(), Late> {
         let wait = match (&self.dial, self.failures) {
             (Some(_), _) => Duration::ZERO,
-            (None, _) if Instant::now() < self.retry_at => return,
-            (None, 0) => server.connect_timeout,
-            (None, _) => RETRY_WAIT,
+            (None, _) if Instant::now() < self.retry_at => return Ok(()),
+            (None, 0) => first_wait,
+            (None, _) => BRIEF_WAIT,
         };
-        if self.failures == 0 {
-            let address = server.addresses.first().map(ToString::to_string);
-            self.last_error = format!("{}: no connection yet", address.unwrap_or_default());
-        }
         let dial = self.dial.get_or_insert_with(|| {
+            self.puts.clear();
             self.subscriptions = Subscriptions::new();
-            // Spreads the clients, and gets past an address that accepts connections but does not respond.
-            let first = rand::random_range(0..server.addresses.len().max(1));
-            server.addresses.rotate_left(first);
-            Dial(tokio::spawn(open(server, self.subscriptions.clone(), pages)))
+            let subscriptions = self.subscriptions.clone();
+            let forward = move |page| subscriptions.forward(page, &pages);
+            Background::spawn(MailboxConnection::open_any(server, forward))
         });
-        match timeout(wait, &mut dial.0).await {
+        match dial.wait(wait).await {
             Ok(Ok(Ok(connection))) => (self.connection, self.dial) = (Some(connection), None),
             Ok(Ok(Err(error))) => self.fail(error.to_string()),
             Ok(Err(error)) => self.fail(error.to_string()),
+            Err(late) if self.failures == 0 => return Err(late),
             Err(_) => {}
         }
+        Ok(())
     }
-}
 
-/// Tries each address once.
-async fn open(
-    server: Server,
-    subscriptions: Subscriptions,
-    pages: mpsc::Sender<TimMailbox>,
-) -> Result<MailboxConnection, ConnectError> {
-    let mut last = ConnectError::NoAddress;
-    for address in &server.addresses {
-        let (subscriptions, pages) = (subscriptions.clone(), pages.clone());
-        let forward = move |page| subscriptions.forward(page, &pages);
-        match MailboxConnection::open(&server, address, forward).await {
-            Ok(connection) => return Ok(connection),
-            Err(error) => last = error,
+    /// Sends a `put`, unless an earlier call with `key` has. Does not wait while another one is late.
+    async fn put(&mut self, key: &str, request: TimRequest) -> Result<Response, Late> {
+        let Some(connection) = self.connection.clone() else {
+            return Ok(Err(RequestError::Disconnected));
+        };
+        let is_responsive = self.puts.values().all(Background::is_finished);
+        let wait = if is_responsive { BRIEF_WAIT } else { Duration::ZERO };
+        if self.puts.len() >= PUTS_MAX && !self.puts.contains_key(key) {
+            self.puts.clear();
         }
+        let send = move || Background::spawn(async move { connection.call(request).await });
+        let put = self.puts.entry(key.to_owned()).or_insert_with(send);
+        let response = put.wait(wait).await?;
+        self.puts.remove(key);
+        Ok(response.unwrap_or(Err(RequestError::Disconnected)))
     }
-    Err(last)
+
+    /// Whether a late connection attempt or `put` has ended since the last call.
+    fn has_responded(&mut self) -> bool {
+        let mut has_responded = self.dial.as_ref().is_some_and(Background::is_finished);
+        for put in self.puts.values_mut() {
+            has_responded |= put.has_just_finished();
+        }
+        has_responded
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use rustls::ClientConfig;
 
 use crate::{Address, Server};
 
-/// How long a mailbox request may take. The device is locked meanwhile.
+/// How long a mailbox request may take.
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

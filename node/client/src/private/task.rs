@@ -11,6 +11,7 @@ use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
+use super::background::Late;
 use crate::encryption::Encryption;
 
 /// How often broken connections and due retries are noticed.
@@ -154,6 +155,7 @@ impl Task {
             self.report().await;
             match result {
                 Ok(()) | Err(Error::UnknownContact) => {}
+                Err(error) if Late::of(&error).is_some() => {}
                 Err(error) => self.emit(PrivateEvent::Failed { contact, error }).await,
             }
         }

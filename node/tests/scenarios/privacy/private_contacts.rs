@@ -7,6 +7,7 @@
 )]
 
 mod evidence;
+mod outages;
 
 use crate::support::PATIENCE;
 use crate::support::federation::users::{Owner, eventually};

@@ -209,4 +209,17 @@ fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer(
         await_note(&bob, note);
     }
     assert_eq!(bob.output().matches("before we are friends").count(), 1);
+    assert!(bob.finish().success(), "{}", bob.errors());
+    chat_privately(&place, &alice_address);
+}
+
+fn chat_privately(place: &Place, alice_address: &str) {
+    let mut alice = chat(place, "--cluster alpha --as alice --network --private");
+    alice.type_line("/invite Bob");
+    let invitation = alice.await_output("\n").trim().to_owned();
+    let mut bob = chat(place, &format!("--cluster beta --as bob --network {invitation}"));
+    bob.type_line("/verify");
+    await_note(&bob, &format!("states the account {alice_address} at"));
+    bob.type_line("between addresses");
+    alice.await_output("Bob: between addresses");
 }

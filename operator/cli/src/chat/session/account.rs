@@ -2,6 +2,7 @@
 
 use super::Session;
 use crate::chat::password::Hidden;
+use tim_client::private::PrivateOptions;
 use tim_client::wire::TimAck;
 use tim_local::file::remove_file;
 
@@ -89,11 +90,22 @@ impl Session<'_> {
     }
 
     async fn delete_account(&mut self, password: &str) {
-        if let Err(error) = self.client.delete_account(&self.name, password).await {
-            return self.note(&format!("deletion failed: {error}"));
-        }
+        let (name, options) = (&self.name, PrivateOptions::default());
+        let result = match &self.keys {
+            Some(keys) => Box::pin(keys.encryption.delete_account(name, password, options)).await,
+            None => (self.client.delete_account(name, password).await).map(|()| Vec::new()),
+        };
+        let unreached = match result {
+            Ok(urls) => urls,
+            Err(error) => return self.note(&format!("deletion failed: {error}")),
+        };
         self.is_logged_out = true;
         self.note("your account was deleted");
+        for url in unreached {
+            self.note(&format!(
+                "cannot delete your mailboxes at {url}; they will expire"
+            ));
+        }
         self.report(self.kept.remove_all());
         if let Err(error) = remove_file(&self.key_files.device) {
             self.note(&crate::failure::chain(&error));

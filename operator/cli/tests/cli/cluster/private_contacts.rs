@@ -100,6 +100,17 @@ async fn expired_invitation(url: String) -> String {
     Box::pin(device.private_invite("")).await.unwrap().text
 }
 
+/// Returns the two fingerprints that `/verify` shows: the own one and the contact's.
+fn verify(chat: &mut Running, contact: &str) -> [String; 2] {
+    chat.type_line("/verify");
+    note(chat, " (states the account ");
+    let errors = chat.errors();
+    ["your".to_owned(), format!("{contact}'s")].map(|whose| {
+        let rest = errors.split_once(&format!("{whose} fingerprint: ")).unwrap().1;
+        rest.split(['\n', '(']).next().unwrap().trim().to_owned()
+    })
+}
+
 #[test]
 fn private_contacts_chat_and_bad_invitations_name_their_cause() {
     let place = place();
@@ -111,6 +122,9 @@ fn private_contacts_chat_and_bad_invitations_name_their_cause() {
     bob.type_line("/name Alice");
     bob.type_line("hello");
     alice.await_output("#1 Bob: hello");
+    let [own, bobs] = verify(&mut alice, "Bob");
+    assert_ne!(own, bobs);
+    assert_eq!(verify(&mut bob, "Alice"), [bobs, own]);
     alice.type_line("typo");
     bob.await_output("#2 Alice: typo");
     alice.type_line("/edit corrected");
@@ -119,12 +133,16 @@ fn private_contacts_chat_and_bad_invitations_name_their_cause() {
     bob.await_output("#2 Alice revoked this message");
     assert_eq!(bob.finish().code(), Some(0), "{}", bob.errors());
 
+    alice.type_line("/move");
+    note(&alice, "Bob will write to a new mailbox");
     alice.type_line("while you were away");
     alice.await_output("#3 you: while you were away   (stored)");
     let mut phone = chat(&place, "bob", &["Alice", "--device-file", "phone.json"]);
     phone.await_output("Alice: while you were away");
     phone.type_line("from the phone");
-    alice.await_output("Bob: from the phone");
+    alice.await_output("#4 Bob: from the phone");
+    alice.type_line("/history 2");
+    alice.await_output("from the phone\n#3 you: while you were away   (stored)\n#4 Bob: from the phone");
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let expired = runtime.block_on(Box::pin(expired_invitation(url)));
@@ -147,6 +165,31 @@ fn private_contacts_chat_and_bad_invitations_name_their_cause() {
     for chat in [&mut alice, &mut phone] {
         assert_eq!(chat.finish().code(), Some(0), "{}", chat.errors());
     }
+    assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+#[test]
+fn full_deleting_an_account_deletes_its_mailboxes() {
+    let place = place();
+    one_node(&place);
+    let mut alice = chat(&place, "alice", &[]);
+    alice.type_line("/invite Bob");
+    let invitation = alice.await_output("\n").trim().to_owned();
+    let mut bob = chat(&place, "bob", &[&invitation]);
+    bob.type_line("hello");
+    alice.await_output("Bob: hello");
+    assert_eq!(alice.finish().code(), Some(0), "{}", alice.errors());
+
+    let mut alice = place.start(&["chat", "--as", "alice"]);
+    alice.type_line("/delete-account");
+    alice.type_line("alice");
+    assert_eq!(alice.await_end().code(), Some(0), "{}", alice.errors());
+    note(&alice, "your account was deleted");
+    assert!(!alice.errors().contains("cannot delete"), "{}", alice.errors());
+    bob.type_line("are you there");
+    let output = bob.await_output("you: are you there   (");
+    assert!(output.contains("are you there   (pending)"), "{output}");
+    note(&bob, "is unreachable");
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
