@@ -16,8 +16,9 @@ pub(crate) struct Concerned {
 }
 
 impl Concerned {
-    /// Also this account.
+    /// Also this account. Both forms of an address get the hash of its ID.
     pub(crate) fn account(mut self, account: &str) -> Self {
+        let account = tim_address::to_account(account).unwrap_or(account.into());
         self.accounts.push(hash(account.as_bytes()));
         self
     }

@@ -2,11 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::TestCluster;
+use crate::support::administered::make_token;
 use crate::support::federation::users::{Master, Owner, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
+use crate::support::{TestCluster, http};
 use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
@@ -176,6 +177,60 @@ async fn checksummed_address_is_accepted_and_a_typo_is_named() {
         let error = reply.error.unwrap().info.unwrap();
         assert!(error.contains("its checksum does not match"), "{error}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn admin_api_reads_a_checksummed_address_as_its_account_id() {
+    let mut net = Federation::prepare(&[1]);
+    let (token, lines) = make_token("admin", "admin");
+    let file = net[ALPHA].directory.path().join("administrators.toml");
+    std::fs::write(&file, lines).unwrap();
+    net[ALPHA].extra = format!("[admin]\ntokens_file = \"{}\"\n", file.display());
+    net.run_all().await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_other_owner, mut bob) = join(&net, ALPHA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+    alice.send(&bob.id, "hello").await;
+    let (shown, bearer) = (
+        tim_client::network::display_address(&bob.id),
+        format!("Bearer {token}"),
+    );
+    let headers = [
+        ("Authorization", bearer.as_str()),
+        ("Content-Type", "application/json"),
+    ];
+
+    for (method, path, body, status) in [
+        ("GET", "BOB/roster", "", 200),
+        ("GET", "ALICE/history/BOB", "", 200),
+        (
+            "POST",
+            "BOB/messages",
+            r#"{"id":1,"peer":"ALICE","text":"plain"}"#,
+            409,
+        ),
+    ] {
+        let call = async |address: &str| {
+            let fill = |text: &str| text.replace("ALICE", &alice.id).replace("BOB", address);
+            let (path, body) = (format!("/api/v1/accounts/{}", fill(path)), fill(body));
+            let port = net[ALPHA].nodes[0].admin_port;
+            let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
+            let (status, body) = response.unwrap();
+            (status, String::from_utf8(body).unwrap())
+        };
+        let response = call(&shown).await;
+        assert_eq!(response.0, status, "{path}: {response:?}");
+        assert_eq!(response, call(&bob.id).await, "{path}");
+        let (status, error) = call(&shown[..62]).await;
+        assert!(
+            status == 400 && error.contains("its checksum does not match"),
+            "{path}: {error}"
+        );
+    }
+    let log = net[ALPHA].log(0);
+    let is_audited =
+        |text: &str| log.contains(&format!("{:016x}", tim_core::placement::hash(text.as_bytes())));
+    assert_eq!((is_audited(&bob.id), is_audited(&shown)), (true, false));
 }
 
 #[tokio::test(start_paused = true)]
