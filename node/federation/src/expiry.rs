@@ -19,6 +19,17 @@ pub const OWED_FOR_NS: i64 = 30 * 24 * 60 * 60 * 1_000_000_000;
 
 /// The index of [`Body::Expired`] in the encoding.
 const EXPIRED: u8 = 2;
+/// The ID on which the eraser of an expired event depends.
+const NO_EVENT: MessageKey = MessageKey([0; 16]);
+
+impl Erasure {
+    /// Returns whether it comes from [`Identity::prove_expiry`]. It then says nothing about the other events of its group.
+    #[must_use]
+    pub fn is_expiry(&self) -> bool {
+        let eraser = Header::from_stored(&self.eraser);
+        eraser.is_ok_and(|eraser| eraser.deps.iter().any(|dep| dep.id == NO_EVENT))
+    }
+}
 
 impl Transfer {
     /// Returns the event without its content, or `None` if it keeps its body. `target` is the signed header of its target.
@@ -99,7 +110,7 @@ impl Identity {
             scope: message.conversation().scope(sender),
             mid: Mid(target.mid.0.saturating_add(1)),
             deps: vec![EventRef {
-                id: MessageKey([0; 16]),
+                id: NO_EVENT,
                 ..target
             }],
             operation,

@@ -37,6 +37,9 @@ const HEADER: usize = 5;
 const BODY: usize = 6;
 const VERSION: usize = 7;
 
+/// How many of a group's events without a body are searched for a proof of erasure. The others may have expired.
+const PROOFS_SEARCHED: usize = 64;
+
 /// The extent of a signed log.
 #[derive(Debug, Clone)]
 pub struct SignedLog {
@@ -56,7 +59,7 @@ pub(crate) struct SignedRow {
     pub(crate) event: RowKey,
     pub(crate) group: MessageGroup,
     pub(crate) transfer: Transfer,
-    /// The cluster whose usage includes the event. It follows the header, from feature level 3 on.
+    /// The cluster that pays for a received event: this one if it hosts the sender. It follows the header, from feature level 3 on.
     pub(crate) charged_to: Option<ClusterId>,
     pub(crate) version: i64,
 }
@@ -240,31 +243,34 @@ impl Transaction {
         Ok(states.into_iter().map(|state| state.map(extent)).collect())
     }
 
-    /// Returns the proof that has replaced the bodies of a group, if it is erased.
+    /// Returns the proof that has replaced the bodies of a group, if a user has erased it.
     pub(crate) async fn proof_of_erasure(
         &self,
         conversation: &RowKey,
         group: &MessageGroup,
     ) -> Result<Option<Erasure>, StoreError> {
-        let text = "SELECT event, body FROM tim_signed_event WHERE conversation = ? AND message = ? AND erased = 1 \
-            ORDER BY event LIMIT 1";
+        let text = format!(
+            "SELECT event, body FROM tim_signed_event WHERE conversation = ? AND message = ? AND erased = 1 \
+             ORDER BY event LIMIT {PROOFS_SEARCHED}"
+        );
         let values = vec![conversation.to_vec().into(), group.to_vec().into()];
         let rows = self
-            .rows(summary("SELECT", SIGNED_EVENT.name), text, values)
+            .rows(summary("SELECT", SIGNED_EVENT.name), &text, values)
             .await?;
-        let Some(row) = rows.first() else {
-            return Ok(None);
-        };
         let error = |error| self.database.error(error);
-        let event = read::key(row, 0).map_err(error)?;
-        let sealed = row.try_get_by_index(1).map_err(error)?;
-        let body: Body = self
-            .database
-            .decrypt(place("body", &[conversation, &event, group]), sealed)?;
-        Ok(match body {
-            Body::Erased(proof) => Some(proof),
-            Body::Present(_) | Body::Expired(_) => None,
-        })
+        for row in &rows {
+            let event = read::key(row, 0).map_err(error)?;
+            let sealed = row.try_get_by_index(1).map_err(error)?;
+            let body: Body = self
+                .database
+                .decrypt(place("body", &[conversation, &event, group]), sealed)?;
+            if let Body::Erased(proof) = body
+                && !proof.is_expiry()
+            {
+                return Ok(Some(proof));
+            }
+        }
+        Ok(None)
     }
 
     /// Replaces the bodies of a group with the proof of their erasure. The caller holds the conversation's lock.
