@@ -57,7 +57,7 @@ impl Logged {
 pub struct Additions {
     /// The new events as they are relayed, in order.
     pub events: Vec<(MessageKey, MessageGroup, Transfer)>,
-    /// For each received event, the cluster that delivered it and the number of heads that are stored with it.
+    /// For each received event, the cluster that pays for it and the number of heads that are stored with it.
     pub deliveries: BTreeMap<MessageKey, (ClusterId, usize)>,
     /// The changed [`Context::logged_record`]s.
     pub records: BTreeMap<Address, Signed<HostRecord>>,
@@ -124,7 +124,10 @@ impl Identity {
             |judge, submission| match Federated::of(submission).filter(|_| may_sign) {
                 None => Verdict::Refuse(Refusal::NotFederated),
                 Some(Federated::Received(received)) => commit
-                    .receive(judge, submission, &received)
+                    .receive(judge, submission, &received, received.peer)
+                    .unwrap_or_else(Verdict::Refuse),
+                Some(Federated::Hosted(received)) => commit
+                    .receive(judge, submission, &received, self.cluster())
                     .unwrap_or_else(Verdict::Refuse),
                 Some(Federated::Local {
                     scope,
@@ -200,6 +203,7 @@ impl Commit<'_> {
         judge: &mut Judge<'_>,
         submission: &Submission,
         received: &Received,
+        payer: ClusterId,
     ) -> Result<Verdict, Refusal> {
         let event = self.event_of(submission, received).map_err(refusal)?;
         let newest = received.records();
@@ -235,9 +239,7 @@ impl Commit<'_> {
             .replica
             .as_ref()
             .map_or(0, |replica| replica.heads.len());
-        self.additions
-            .deliveries
-            .insert(event.id.id, (received.peer, heads));
+        self.additions.deliveries.insert(event.id.id, (payer, heads));
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
     }

@@ -34,6 +34,8 @@ pub(crate) enum Federated {
         restate: Option<Restate>,
     },
     Received(Received),
+    /// See [`mark_hosted`].
+    Hosted(Received),
 }
 
 /// A verified event without its body, which is the submission's. A tombstone without a proof is a [`Body::Expired`].
@@ -75,7 +77,7 @@ impl Received {
 /// Returns the accounts whose rows in the room a submission needs, beside [`tim_core::conversation::concerned`].
 #[must_use]
 pub fn presented_accounts(submission: &Submission) -> Vec<AccountId> {
-    let Some(Federated::Received(received)) = Federated::of(submission) else {
+    let Some(Federated::Received(received) | Federated::Hosted(received)) = Federated::of(submission) else {
         return Vec::new();
     };
     let records = received.records();
@@ -86,7 +88,7 @@ pub fn presented_accounts(submission: &Submission) -> Vec<AccountId> {
 #[must_use]
 pub fn twin_group(submission: &Submission) -> Option<MessageGroup> {
     submission.client_id?;
-    let Federated::Received(received) = Federated::of(submission)? else {
+    let (Federated::Received(received) | Federated::Hosted(received)) = Federated::of(submission)? else {
         return None;
     };
     let header = Header::from_stored(&received.header).ok()?;
@@ -117,6 +119,14 @@ pub fn mark_local(
     submission.vouched = false;
     submission.federated = Some(Federated::local(scope, record, None));
     Ok(())
+}
+
+/// Marks a received event as sent by a user of this cluster, so that no other cluster pays for it. It needs
+/// `Feature::FederatedStorage`.
+pub fn mark_hosted(submission: &mut Submission) {
+    if let Some(Federated::Received(received)) = Federated::of(submission) {
+        submission.federated = Some(encode(&Federated::Hosted(received)).into());
+    }
 }
 
 /// Returns the submission of a silent event that logs `record` and writes registers of its address again. The commit answers

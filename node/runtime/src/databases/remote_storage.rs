@@ -9,7 +9,9 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_federation::{ClusterId, Full, Ledger, Payer, Source, StorageLimits, StorageQuota, StorageUsage};
+use tim_federation::{
+    Address, ClusterId, Full, Ledger, Payer, Source, StorageLimits, StorageQuota, StorageUsage,
+};
 use tim_store::replication::RemoteRecord;
 use tim_telemetry::{attribute, counter, names};
 use tokio::sync::watch;
@@ -250,10 +252,25 @@ impl Databases {
         conversation: &ConversationId,
         after: Option<[u8; 16]>,
     ) -> Result<Option<[u8; 16]>, Report> {
+        let logs = self.signed_logs(&[*conversation]).await?;
+        let names = Vec::from_iter(logs.into_iter().flatten().map(|log| log.name));
+        let holders = self.holders(&names).await?;
+        let participants = holders.iter().flat_map(|holders| &holders.participants);
+        let addresses: Vec<Address> = participants.map(|one| one.address).collect();
+        let hosted = &self.hosted_among(&addresses).await?;
         self.at(&conversation.0, true, |database, epoch| async move {
-            database.count_older_events(epoch, conversation, after).await
+            database
+                .count_older_events(epoch, conversation, hosted, after)
+                .await
         })
         .await
+    }
+
+    /// Returns the addresses that a local account owns.
+    pub(super) async fn hosted_among(&self, addresses: &[Address]) -> Result<Vec<Address>, Report> {
+        let hosts = self.hosts(addresses).await?.into_iter().flatten();
+        let hosted = hosts.filter(|host| host.hosting.is_some());
+        Ok(hosted.map(|host| host.record.address).collect())
     }
 }
 

@@ -190,8 +190,8 @@ impl Database {
         .await
     }
 
-    /// Charges a piece of a conversation's uncounted events to their origins. Returns `after` for the next call, or `None` at the
-    /// end. Every node must have stopped writing uncounted events.
+    /// Charges a piece of a conversation's uncounted events to their origins, except those of the `hosted` senders. Returns `after`
+    /// for the next call, or `None` at the end. Every node must have stopped writing uncounted events.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
@@ -199,6 +199,7 @@ impl Database {
         &self,
         epoch: Epoch,
         conversation: &ConversationId,
+        hosted: &[Address],
         after: Option<[u8; 16]>,
     ) -> Result<Option<[u8; 16]>, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
@@ -206,7 +207,9 @@ impl Database {
                 transaction
                     .admit_one(&conversation.0, epoch, Access::Write)
                     .await?;
-                let next = transaction.count_older_events(conversation, after).await?;
+                let next = transaction
+                    .count_older_events(conversation, hosted, after)
+                    .await?;
                 Ok((transaction, next))
             })
         })
@@ -229,10 +232,17 @@ impl Database {
 }
 
 impl Transaction {
-    /// Applies the changes. The caller holds the conversations' locks.
+    /// Applies the changes, except those that this cluster pays itself. The caller holds the conversations' locks.
     pub(crate) async fn write_usage(&mut self, changes: UsageChanges) -> Result<(), StoreError> {
+        if changes.0.is_empty() {
+            return Ok(());
+        }
         let mut rows = BTreeMap::new();
+        let own = self.database.federation().map(|identity| identity.cluster());
         for ((slot, subject, payer), bytes) in changes.0 {
+            if Some(payer.peer) == own {
+                continue;
+            }
             let encoded =
                 postcard::to_stdvec(&payer).map_err(|_| self.database.undecodable(&REMOTE_USAGE))?;
             let item = self.database.keys().usage_item(&subject, "events", &encoded);
@@ -305,6 +315,7 @@ impl Transaction {
     async fn count_older_events(
         &mut self,
         conversation: &ConversationId,
+        hosted: &[Address],
         after: Option<RowKey>,
     ) -> Result<Option<RowKey>, StoreError> {
         let (Some(identity), Some(_)) = (
@@ -327,9 +338,12 @@ impl Transaction {
             .iter()
             .filter_map(|row| self.database.signed_row(row).ok())
         {
-            let origin = event.transfer.stored_header().ok().map(|header| header.origin);
-            if event.charged_to.is_none() && origin != Some(identity.cluster()) {
-                (event.charged_to, event.version) = (origin, event.version + 1);
+            if event.charged_to.is_none()
+                && let Ok(header) = event.transfer.stored_header()
+                && header.origin != identity.cluster()
+                && !hosted.contains(&header.sender)
+            {
+                (event.charged_to, event.version) = (Some(header.origin), event.version + 1);
                 changes.charge(&event, 0);
                 rows.push(self.database.signed_event_row(&event)?);
             }

@@ -118,9 +118,8 @@ async fn admit(
             open_requests = Box::pin(count_requests(shared, peer, &access, [one, other])).await?;
         }
     }
-    let databases = &federation.runtime.databases;
     let accepted = Box::pin(storage::accept(
-        databases,
+        federation,
         (peer, conversation.id()),
         &access,
         events,
@@ -138,10 +137,13 @@ async fn admit(
         .await?;
     }
     let arrival = access.arrival(peer, open_requests);
-    let submissions = accepted
-        .events
-        .iter()
-        .map(|event| receive(event, arrival.clone()));
+    let submissions = accepted.events.iter().map(|event| {
+        let mut submission = receive(event, arrival.clone());
+        if storage::is_exempt(federation, &access, event) {
+            tim_federation::mark_hosted(&mut submission);
+        }
+        submission
+    });
     Ok((submissions.collect(), accepted.answer))
 }
 

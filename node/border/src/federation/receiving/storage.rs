@@ -1,7 +1,7 @@
 //! Applies the disk quotas and the rules for expired events to shipments, and keeps the usage measured.
 
 use crate::federation::Federation;
-use crate::federation::access::{Access, refused, unavailable};
+use crate::federation::access::{Access, is_hosted_here, refused, unavailable};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::shipping::Answer;
@@ -43,20 +43,20 @@ enum Obstacle {
 
 /// Reserves space for the events before the first that meets an obstacle. A stored event meets none, so resends make progress.
 pub(super) async fn accept<'a>(
-    databases: &Databases,
+    federation: &Federation,
     (peer, conversation): (ClusterId, ConversationId),
     access: &Access,
     events: &'a [Event],
 ) -> Result<Accepted<'a>, Answer> {
-    let mut events = Vec::from_iter(events);
-    let (mut reservations, mut obstacle) = reserve(databases, peer, access, &events).await?;
+    let (databases, mut events) = (&federation.runtime.databases, Vec::from_iter(events));
+    let (mut reservations, mut obstacle) = reserve(federation, peer, access, &events).await?;
     if obstacle.is_some() {
         reservations.into_iter().for_each(Reservation::cancel);
         let wanted = Vec::from_iter(events.iter().map(|event| (conversation, vec![event.id()])));
         let stored = databases.has_events(&wanted).await.map_err(unavailable)?;
         let mut stored = stored.into_iter();
         events.retain(|_| stored.next() != Some(true));
-        (reservations, obstacle) = reserve(databases, peer, access, &events).await?;
+        (reservations, obstacle) = reserve(federation, peer, access, &events).await?;
     }
     events.truncate(reservations.len());
     let answer = match obstacle {
@@ -73,12 +73,22 @@ pub(super) async fn accept<'a>(
     })
 }
 
+/// Returns whether an event is exempt from the quotas, like those that its sender sends here. This cluster must host the sender,
+/// and one of the sender's current hosts must have signed it: any other cluster could have made it up.
+pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
+    let (origin, host) = (event.header().origin, access.host(&event.header().sender));
+    federation.runtime.databases.counts_remote_storage()
+        && is_hosted_here(federation, host)
+        && host.is_some_and(|host| host.record.hosts.contains(&origin))
+}
+
 async fn reserve(
-    databases: &Databases,
+    federation: &Federation,
     peer: ClusterId,
     access: &Access,
     events: &[&Event],
 ) -> Result<(Vec<Reservation>, Option<Obstacle>), Answer> {
+    let databases = &federation.runtime.databases;
     let mut reservations = Vec::with_capacity(events.len());
     for event in events {
         let (payer, transfer) = (Payer::of_event(peer, event.header()), event.transfer());
@@ -90,7 +100,11 @@ async fn reserve(
             return Ok((reservations, Some(Obstacle::Unproven)));
         }
         let is_content = matches!(&transfer.body, Body::Present(body) if !body.is_empty());
-        let reserved = databases.reserve_remote(payer, transfer.stored_bytes(), is_content);
+        let bytes = match is_exempt(federation, access, event) {
+            true => 0,
+            false => transfer.stored_bytes(),
+        };
+        let reserved = databases.reserve_remote(payer, bytes, is_content);
         match reserved.await.map_err(unavailable)? {
             Ok(reservation) => reservations.push(reservation),
             Err(full) => return Ok((reservations, Some(Obstacle::Quota(full)))),
@@ -180,22 +194,29 @@ async fn count_older(federation: &Federation) {
     }
 }
 
+/// A damaged conversation does not keep the others from being counted.
 async fn count_all(databases: &Databases) -> Result<(), Report> {
-    let mut from = Slot(0);
+    let (mut from, mut result) = (Slot(0), Ok(()));
     while from.0 < SLOT_COUNT {
         let (conversations, until) = databases.uncounted_conversations(from).await?;
         for conversation in &conversations {
-            let mut after = None;
-            loop {
-                let begun = Instant::now();
-                after = databases.count_older_events(conversation, after).await?;
-                sleep(begun.elapsed() * (COUNTING_SHARE - 1)).await;
-                if after.is_none() {
-                    break;
-                }
-            }
+            let counted = count_one(databases, conversation).await;
+            result = result.and(counted);
         }
         from = until;
     }
-    Ok(())
+    result
+}
+
+async fn count_one(databases: &Databases, conversation: &ConversationId) -> Result<(), Report> {
+    let mut after = None;
+    loop {
+        let begun = Instant::now();
+        let counted = databases.count_older_events(conversation, after).await;
+        sleep(begun.elapsed() * (COUNTING_SHARE - 1)).await;
+        after = counted?;
+        if after.is_none() {
+            return Ok(());
+        }
+    }
 }

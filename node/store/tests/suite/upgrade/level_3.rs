@@ -173,7 +173,7 @@ async fn fill_federated(fresh: &Fresh) {
     other.ship(&own, chat, &[&alice, &bob]).await;
     assert_eq!(expire(database, now_ns() + 2 * OWED_FOR_NS).await, 4);
     database
-        .count_older_events(EPOCH, &chat.id(), None)
+        .count_older_events(EPOCH, &chat.id(), &[], None)
         .await
         .unwrap();
     let (records, payer) = (
@@ -238,7 +238,7 @@ async fn is_federated_as_filled(fresh: &Fresh) {
     assert!(!uncounted.contains(&chat.id()));
     // An event whose payer were lost would be charged again.
     database
-        .count_older_events(EPOCH, &chat.id(), None)
+        .count_older_events(EPOCH, &chat.id(), &[], None)
         .await
         .unwrap();
     let bytes: u64 = log[1..].iter().map(|event| event.transfer().stored_bytes()).sum();
