@@ -7,17 +7,20 @@
 //! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
 //!
 //! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another cluster.
+//! Only the addresses that this cluster hosts confirm here, and their rows may lie in other databases; see [`Waiting`].
 //!
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
 //!
 //! Rows stay where a repartition copies their range, as its other side would keep them: the next walk takes them.
+
+use std::collections::BTreeMap;
 
 use sea_orm::QueryResult;
 use tim_core::conversation::EntryKind;
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_federation::OWED_FOR_NS;
+use tim_federation::{Address, OWED_FOR_NS};
 
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -76,16 +79,26 @@ pub struct WalkCursor {
 }
 
 /// What one page of a walk has done.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Walked {
     /// Entries that are gone.
     pub removed: u64,
     /// Where the next page begins; nothing when this was the last.
     pub next: Option<WalkCursor>,
+    /// The conversations that are left to [`Database::trim_waiting`].
+    pub waiting: Vec<Waiting>,
+}
+
+/// A direct conversation between addresses that [`Keep::undelivered_ns`] applies to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Waiting {
+    /// Its participants.
+    pub addresses: [Address; 2],
+    candidate: Candidate,
 }
 
 /// A conversation whose beginning may have to go.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Candidate {
     slot: i32,
     conversation: RowKey,
@@ -96,6 +109,8 @@ struct Candidate {
     is_direct: bool,
     is_replicated: bool,
     is_signed: bool,
+    /// Set for a [`Waiting`] conversation.
+    addresses: Option<[Address; 2]>,
 }
 
 impl Database {
@@ -118,14 +133,14 @@ impl Database {
                 })
             })
             .await?;
-        let mut walked = Walked { removed: 0, next };
-        for candidate in &candidates {
-            loop {
-                let removed = self.trim(candidate, now_ns).await?;
-                walked.removed += removed;
-                if removed < MAX_REMOVED_ENTRIES as u64 {
-                    break;
-                }
+        let mut walked = Walked {
+            next,
+            ..Walked::default()
+        };
+        for candidate in candidates {
+            match candidate.addresses {
+                Some(addresses) => walked.waiting.push(Waiting { addresses, candidate }),
+                None => walked.removed += self.trim(&candidate, &[], now_ns).await?,
             }
         }
         for retained in &expired {
@@ -134,14 +149,35 @@ impl Database {
         Ok(walked)
     }
 
-    async fn trim(&self, candidate: &Candidate, now_ns: i64) -> Result<u64, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let removed = transaction.trim(candidate, now_ns).await?;
-                Ok((transaction, removed))
-            })
-        })
-        .await
+    /// Trims a conversation, and waits only for its participants among `hosted`. Returns the number of deleted entries.
+    ///
+    /// # Errors
+    /// As for [`Self::trim_page`].
+    pub async fn trim_waiting(
+        &self,
+        waiting: &Waiting,
+        hosted: &[Address],
+        now_ns: i64,
+    ) -> Result<u64, StoreError> {
+        self.trim(&waiting.candidate, hosted, now_ns).await
+    }
+
+    async fn trim(&self, candidate: &Candidate, hosted: &[Address], now_ns: i64) -> Result<u64, StoreError> {
+        let mut total = 0;
+        loop {
+            let removed = self
+                .transact(Access::Write, &move |mut transaction| {
+                    Box::pin(async move {
+                        let removed = transaction.trim(candidate, hosted, now_ns).await?;
+                        Ok((transaction, removed))
+                    })
+                })
+                .await?;
+            total += removed;
+            if removed < MAX_REMOVED_ENTRIES as u64 {
+                return Ok(total);
+            }
+        }
     }
 
     /// Up to which place the entries of a conversation are gone; 0 for none.
@@ -234,17 +270,27 @@ impl Transaction {
             let candidate = candidate.filter(|(candidate, _)| expires_signed || !candidate.is_signed);
             if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
                 candidate.kept_from = self.count(&candidate).await?;
-                candidates.extend(
-                    candidate
-                        .goes(seq, timestamp_ns, None, now_ns)
-                        .then_some(candidate),
-                );
+                if candidate.goes(seq, timestamp_ns, None, now_ns) {
+                    candidate.addresses = Box::pin(self.waiting_addresses(&candidate)).await;
+                    candidates.push(candidate);
+                }
             }
             encrypted.extend(retained(row, cursor, now_ns).map_err(|error| self.database.error(error))?);
         }
         let is_full = rows.len() == PAGE_CONVERSATIONS as usize;
         let expired = self.with_expired_grants(&encrypted).await?;
         Ok((candidates, expired, last.filter(|_| is_full)))
+    }
+
+    /// Returns the participants of a [`Waiting`] conversation. One whose replica is unreadable waits for both, like a local one.
+    async fn waiting_addresses(&self, candidate: &Candidate) -> Option<[Address; 2]> {
+        if !candidate.is_signed || candidate.keep.undelivered_ns.is_none() {
+            return None;
+        }
+        let slot = Slot(candidate.slot.cast_unsigned());
+        let stored = self.replica_of(slot, &candidate.conversation).await.ok()??;
+        let (one, other) = stored.replica.parties?;
+        Some([Address::of(&one)?, Address::of(&other)?])
     }
 
     /// Returns the oldest entry that [`Keep::entries_max`] keeps, or 0. Notices do not count, or any account could push a
@@ -268,7 +314,12 @@ impl Transaction {
     }
 
     /// Removes the beginning of a conversation, as far as it is to go; how many entries.
-    async fn trim(&mut self, candidate: &Candidate, now_ns: i64) -> Result<u64, StoreError> {
+    async fn trim(
+        &mut self,
+        candidate: &Candidate,
+        hosted: &[Address],
+        now_ns: i64,
+    ) -> Result<u64, StoreError> {
         let slot = Slot(candidate.slot.max(0) as u32);
         self.take(&[slot]).await?;
         // Of a range that is elsewhere now, or on its way, the database that has it takes care.
@@ -283,7 +334,7 @@ impl Transaction {
         );
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, key()).await?;
         let confirmed = match candidate.keep.undelivered_ns {
-            Some(_) => Some(self.confirmed_by_all(candidate).await?),
+            Some(_) => Some(self.confirmed_by_all(candidate, hosted).await?),
             None => None,
         };
         let (mut first, mut up_to) = (None, None);
@@ -357,20 +408,29 @@ impl Transaction {
     }
 
     /// The place that every device has confirmed; an account that has confirmed nothing yet has no row.
-    async fn confirmed_by_all(&self, candidate: &Candidate) -> Result<u64, StoreError> {
-        let text = "SELECT COUNT(DISTINCT account), MIN(position) FROM tim_member WHERE slot = ? AND conversation = ?";
+    async fn confirmed_by_all(&self, candidate: &Candidate, hosted: &[Address]) -> Result<u64, StoreError> {
+        let text = "SELECT account, position FROM tim_member WHERE slot = ? AND conversation = ?";
         let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
         let rows = self.rows(summary("SELECT", MEMBER.name), text, values).await?;
-        let Some(row) = rows.first() else {
-            return Ok(0);
-        };
         let error = |error| self.database.error(error);
-        let accounts = row.try_get_by_index::<i64>(0).map_err(error)?;
-        let lowest = row.try_get_by_index::<Option<i64>>(1).map_err(error)?;
-        let all = if candidate.is_direct { 2 } else { 1 };
-        Ok(lowest
-            .filter(|_| accounts >= all)
-            .map_or(0, |lowest| lowest.max(0) as u64))
+        let mut lowest: BTreeMap<RowKey, u64> = BTreeMap::new();
+        for row in &rows {
+            let position = read::number(row, 1).map_err(error)?;
+            let known = lowest
+                .entry(read::key(row, 0).map_err(error)?)
+                .or_insert(position);
+            *known = position.min(*known);
+        }
+        let Some(addresses) = candidate.addresses else {
+            let is_complete = lowest.len() >= if candidate.is_direct { 2 } else { 1 };
+            return Ok(lowest.into_values().min().filter(|_| is_complete).unwrap_or(0));
+        };
+        let confirmed = |address: &Address| {
+            let account = self.database.keys().account(&address.account());
+            lowest.get(&account).copied().unwrap_or(0)
+        };
+        let awaited = addresses.iter().filter(|address| hosted.contains(address));
+        Ok(awaited.map(confirmed).min().unwrap_or(u64::MAX))
     }
 }
 
@@ -423,6 +483,7 @@ fn candidate(
         is_direct: !is_room && !is_system,
         is_replicated: read::is_replicated(row, 3)?,
         is_signed: relations & SIGNED != 0,
+        addresses: None,
     };
     let oldest = (oldest.max(0) as u64, row.try_get_by_index(5)?);
     let goes = candidate.goes(oldest.0, oldest.1, None, now_ns);
@@ -444,6 +505,7 @@ mod tests {
             is_direct: true,
             is_replicated: false,
             is_signed: false,
+            addresses: None,
         };
         let old = with(Keep {
             age_ns: Some(100),

@@ -4,7 +4,7 @@ use super::Databases;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{DeletedId, Deletion, Detached, Removal, Retention, WalkCursor, Walked};
+use tim_store::{DeletedId, Deletion, Detached, Removal, Retention, StoreError, WalkCursor, Walked};
 
 impl Databases {
     /// Writes the task; see [`tim_store::Database::begin_deletion`].
@@ -141,9 +141,18 @@ impl Databases {
         behind: Option<WalkCursor>,
     ) -> Result<Walked, Report> {
         let database = self.database(name)?;
-        let result = database
-            .trim_page(retention, behind, crate::clock::wall_ns())
-            .await;
+        let now_ns = crate::clock::wall_ns();
+        let walk = async {
+            let mut walked = database.trim_page(retention, behind, now_ns).await?;
+            let addresses = Vec::from_iter(walked.waiting.iter().flat_map(|waiting| waiting.addresses));
+            // An outage of another database must not stop this one's scan, so every address then counts as hosted.
+            let hosted = self.hosted_among(&addresses).await.unwrap_or(addresses);
+            for waiting in std::mem::take(&mut walked.waiting) {
+                walked.removed += database.trim_waiting(&waiting, &hosted, now_ns).await?;
+            }
+            Ok(walked)
+        };
+        let result: Result<Walked, StoreError> = Box::pin(walk).await;
         self.note(name, &result, true);
         result.map_err(|error| error.report())
     }

@@ -249,7 +249,8 @@ async fn a_walk_sees_every_conversation_once(engine: Engine) {
             first,
             Walked {
                 removed: 0,
-                next: Some(_)
+                next: Some(_),
+                ..
             }
         ),
         "{first:?}"
