@@ -50,15 +50,21 @@ async fn deliver(sender: &mut User, recipient: &mut User, chat: &str, text: &str
         .await;
 }
 
-/// Returns the clusters, the ID of Alice's owner, and the two of Bob's messages that wait.
-async fn exceed_quota() -> (Federation, String, Vec<String>) {
-    let (mut net, (token, lines)) = (Federation::prepare(&[1, 1]), make_token("read", "read"));
+/// Prepares clusters of which the first has a small account quota, and returns a token for its admin API.
+fn with_quota(nodes: &[usize]) -> (Federation, String) {
+    let (mut net, (token, lines)) = (Federation::prepare(nodes), make_token("read", "read"));
     let file = net[ALPHA].directory.path().join("administrators.toml");
     std::fs::write(&file, lines).unwrap();
     net[ALPHA].extra = format!("[admin]\ntokens_file = {file:?}\n");
     net.configure(ALPHA, |site| {
         site.limits = format!("stored_bytes_per_account = {ACCOUNT_BYTES}")
     });
+    (net, token)
+}
+
+/// Returns the clusters, the ID of Alice's owner, and the two of Bob's messages that wait.
+async fn exceed_quota() -> (Federation, String, Vec<String>) {
+    let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
     let (owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
     let ((_, mut bob), (_, mut carol)) = (
@@ -122,6 +128,125 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
 #[tokio::test(start_paused = true)]
 async fn account_over_its_quota_waits_alone() {
     Box::pin(exceed_quota()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_standby_charges_a_friend_but_not_its_own_user() {
+    let (mut net, token) = with_quota(&[1, 1]);
+    net.run_all().await;
+    let ((_, mut alice), (_, mut bob)) = (
+        join(&net, BETA, "alice", ALICE).await,
+        join(&net, BETA, "bob", BOB).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    let (to_alice, to_bob) = (alice.id.clone(), bob.id.clone());
+    // Either of them exceeds the quota.
+    let (copied, later) = ("1".repeat(50_000), "2".repeat(50_000));
+    deliver(&mut alice, &mut bob, &to_bob, &copied).await;
+    let mut standby = add_standby(&net, (BETA, ALPHA), ALICE).await.open("laptop").await;
+    deliver(&mut alice, &mut standby, &to_bob, &later).await;
+    assert_eq!(standby.history(&to_bob).await.len(), 2);
+    assert!(!net[ALPHA].log(0).contains(REMOTE_STORAGE_FULL.code));
+
+    deliver(&mut bob, &mut alice, &to_alice, &"3".repeat(50_000)).await;
+    eventually("refused", async || {
+        net[ALPHA].log(0).contains(REMOTE_STORAGE_FULL.code)
+    })
+    .await;
+    net[ALPHA].advance(Duration::from_secs(11)).await;
+    let measured = usage(&net, &token).await;
+    let bytes = measured["bytes"].as_u64().unwrap();
+    assert!((1..50_000).contains(&bytes), "{measured}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn friend_cannot_pass_for_a_hosted_user() {
+    let (mut net, _) = with_quota(&[1]);
+    net.run_all().await;
+    let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let peer = TestPeer::connect(&net, ALPHA, 2).await;
+    let heads = peer.befriend(BOB, &mut alice).await;
+    let names_both = BOB.record(2, &[peer.id, net.id(ALPHA)]);
+    for (sender, recipient, record) in [(ALICE, BOB, None), (BOB, ALICE, Some(names_both))] {
+        let mut draft = peer.draft(sender, Scope::Direct(recipient.address()), &heads);
+        draft.header.record = record;
+        let event = peer.sign(draft.message(&"1".repeat(50_000)));
+        let result = peer.ship(shipment(&[&event])).await;
+        assert!(
+            result.reason.starts_with(REMOTE_STORAGE_FULL.code),
+            "{sender:?}: {result:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
+    let (mut net, token) = with_quota(&[1, 1]);
+    let unheld = net[ALPHA].extra.clone();
+    net[ALPHA].extra += "[upgrade]\nhold_feature_level = 2\n";
+    net[ALPHA].write_configs();
+    net.run_all().await;
+    let ((_, mut alice), (_, mut bob)) = (
+        join(&net, BETA, "alice", ALICE).await,
+        join(&net, BETA, "bob", BOB).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    let mut standby = add_standby(&net, (BETA, ALPHA), ALICE).await.open("laptop").await;
+    deliver(&mut alice, &mut standby, &bob.id, &"1".repeat(50_000)).await;
+    deliver(&mut bob, &mut standby, &alice.id, &"2".repeat(50_000)).await;
+    assert_eq!(usage(&net, &token).await["enforced"], false);
+
+    net[ALPHA].extra = unheld;
+    net[ALPHA].write_configs();
+    net.restart(ALPHA).await;
+    net[ALPHA].advance(Duration::from_secs(30)).await;
+    let total = async || usage(&net, &token).await["bytes"].as_u64().unwrap();
+    eventually("counted", async || total().await > 100_000).await;
+    let measured = usage(&net, &token).await;
+    assert!(
+        measured["accounts"][0]["account"] == bob.id && total().await < 150_000,
+        "{measured}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
+    let mut net = Federation::prepare(&[1, 1]);
+    net[ALPHA].extra =
+        "[storage.retention]\ndirect_seconds = 1\nundelivered_seconds = 86400\ninterval_seconds = 1\n"
+            .to_owned();
+    net[ALPHA].write_configs();
+    net.run_all().await;
+    let ((mut owner, mut alice), (_, mut bob)) = (
+        join(&net, ALPHA, "alice", ALICE).await,
+        join(&net, BETA, "bob", BOB).await,
+    );
+    befriend(&mut alice, &mut bob).await;
+    let (to_alice, to_bob, scans) = (alice.id.clone(), bob.id.clone(), Duration::from_secs(5));
+    deliver(&mut bob, &mut alice, &to_alice, "confirmed").await;
+    eventually("confirmed message expires", async || {
+        alice.history(&to_bob).await.is_empty()
+    })
+    .await;
+
+    net.cut(ALPHA, BETA);
+    alice.send(&to_bob, "owed").await;
+    net[ALPHA].advance(scans).await;
+    assert_eq!(alice.history(&to_bob).await, ["owed"]);
+    net.heal(ALPHA, BETA);
+    bob.message_where(|message| ciphertext(message) == "owed").await;
+    eventually("shipped message expires", async || {
+        alice.history(&to_bob).await.is_empty()
+    })
+    .await;
+
+    alice.client.close().await;
+    bob.send(&to_alice, "undelivered").await;
+    net[ALPHA].advance(scans).await;
+    assert_eq!(
+        ciphertext(&owner.open("phone").await.receive().await),
+        "undelivered"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,17 +2,18 @@
 
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_core::id::Slot;
+use tim_core::id::{DeviceClass, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Holders, OWED_FOR_NS, Participant, Payer, StorageQuota, StorageUsage};
 use tim_store::Database;
-use tim_store::replication::RemoteRecord;
+use tim_store::replication::{CursorId, RemoteRecord};
 
 use super::*;
 
 on_every_engine!(
     usage_follows_events_through_upgrade_erasure_expiry_and_removal,
     expired_events_are_relayed_with_proofs_that_erase_nothing_else,
+    full_older_events_are_counted_as_if_stored_at_level_3,
 );
 
 async fn raise_level(cluster: &Cluster) {
@@ -43,6 +44,19 @@ pub(crate) async fn expire(database: &Database, now_ns: i64) -> u64 {
         .removed
 }
 
+fn holders(conversation: Conversation, both: [&User; 2]) -> Holders {
+    let participant = |user: &User| Participant {
+        address: user.address,
+        record: Some(user.clone()),
+        joined: Seq(0),
+        left: None,
+    };
+    Holders {
+        conversation,
+        participants: both.map(participant).into(),
+    }
+}
+
 async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine: Engine) {
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
@@ -69,7 +83,7 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
     for _ in 0..2 {
         assert_eq!(
             database
-                .count_older_events(EPOCH, &chat.id(), None)
+                .count_older_events(EPOCH, &chat.id(), &[], None)
                 .await
                 .unwrap(),
             None
@@ -134,16 +148,7 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
     beta.ship(&alpha, chat, &both).await;
     assert_eq!(alpha.site.texts(chat.id()).await, ["kept"]);
 
-    let participant = |user: &User| Participant {
-        address: user.address,
-        record: Some(user.clone()),
-        joined: Seq(0),
-        left: None,
-    };
-    let holders = Holders {
-        conversation: chat,
-        participants: both.map(participant).into(),
-    };
+    let holders = holders(chat, both);
     let (identity, mut proven, mut erasers) = (database.federation().unwrap(), Vec::new(), Vec::new());
     for event in alpha.log(chat).await {
         let encoded = event.transfer().encode();
@@ -167,4 +172,152 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
     beta.receive(alpha.id, &proven, &both).await;
     alpha.ship(&beta, chat, &both).await;
     assert_eq!(beta.site.texts(chat.id()).await, ["kept", "theirs", "own"]);
+}
+
+#[tokio::test]
+async fn expired_event_erases_no_other_of_its_group() {
+    let ([alpha, beta, gamma], _fresh) = clusters(Engine::Sqlite).await;
+    let (alice, bob) = users();
+    raise_level(&alpha).await;
+    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    beta.ship(&gamma, chat, &both).await;
+    let (from_alice, from_bob) = (
+        Request::direct(&alice, bob.address),
+        Request::direct(&bob, alice.address),
+    );
+    let to_both_hosts = Request {
+        client_id: Some(1),
+        ..from_bob
+    };
+    let mid = beta.send(&to_both_hosts, Operation::Message, b"live").await.mid();
+    let twin = gamma
+        .send(&to_both_hosts, Operation::Message, b"live")
+        .await
+        .mid();
+    beta.ship(&alpha, chat, &both).await;
+    for reaction in [b"one", b"two"] {
+        alpha.send(&from_alice, Operation::React(mid), reaction).await;
+    }
+    alpha.send(&from_alice, Operation::Message, b"kept").await;
+    assert_eq!(expire(&alpha.site.database, now_ns() + 2 * OWED_FOR_NS).await, 5);
+
+    // The reaction with the lower ID gets the proof, so that a search of the group finds it first.
+    let mut reactions = alpha.log(chat).await[3..5].to_vec();
+    let first = reactions.iter_mut().min_by_key(|event| event.id().id.0).unwrap();
+    let identity = alpha.site.database.federation().unwrap();
+    let proven = identity.prove_expiry(&first.transfer().encode(), &holders(chat, both));
+    *first = verify(&proven.unwrap());
+    beta.receive(alpha.id, &reactions, &both).await;
+    let live = Some(&b"live"[..]);
+    assert_eq!(bodies(&beta.log(chat).await), [live, None, None]);
+
+    gamma.ship(&beta, chat, &both).await;
+    assert_eq!(
+        bodies(&beta.log(chat).await),
+        [live, None, None, live],
+        "after the twin"
+    );
+
+    // A revocation still erases what arrives after it.
+    beta.send(&from_bob, Operation::Revoke(mid), b"").await;
+    gamma.send(&from_bob, Operation::React(twin), b"late").await;
+    gamma.ship(&beta, chat, &both).await;
+    assert_eq!(bodies(&beta.log(chat).await), [None; 5]);
+}
+
+async fn full_older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
+    let ([older, beta, _], fresh) = clusters(engine).await;
+    let empty = Fresh::new(Engine::Sqlite).await;
+    let (newer, (alice, bob)) = (Cluster::open(&empty, ALPHA).await, users());
+    raise_level(&newer).await;
+    let (chat, both) = (older.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    beta.ship(&newer, chat, &both).await;
+    let (id, from_bob) = (chat.id(), Request::direct(&bob, alice.address));
+    let send = async |operation, body: &[u8]| {
+        let entry = beta.send(&from_bob, operation, body).await;
+        let events = [verify(&beta.site.log(id, entry.seq.0).await[0].body)];
+        for cluster in [&older, &newer] {
+            let verdicts = cluster.receive(beta.id, &events, &both).await;
+            assert!(kind(&verdicts[0]).is_ok(), "{verdicts:?}");
+        }
+        entry.mid()
+    };
+    let (database, payer) = (&older.site.database, Payer::account(beta.id, bob.address));
+    let usages = async || {
+        (
+            usage(database, payer).await,
+            usage(&newer.site.database, payer).await,
+        )
+    };
+    let count = async |after| database.count_older_events(EPOCH, &id, &[], after).await.unwrap();
+    let uncounted = async || database.uncounted_conversations(EPOCH, Slot(0)).await.unwrap().0;
+
+    // They fill more than one piece.
+    let mut large = Vec::new();
+    for _ in 0..6 {
+        large.push(send(Operation::Message, &vec![7; 900 << 10]).await);
+    }
+    raise_level(&older).await;
+    send(Operation::Revoke(large[0]), b"").await;
+    send(Operation::Message, b"charged at once").await;
+    let (before, _) = usages().await;
+
+    assert!(count(None).await.is_some());
+    let (partial, expected) = usages().await;
+    assert!(
+        before < partial && partial < expected,
+        "{before} {partial} {expected}"
+    );
+    assert_eq!(uncounted().await, [id]);
+    // The node restarts, so it begins again. A second run changes nothing.
+    for _ in 0..2 {
+        let mut after = count(None).await;
+        while after.is_some() {
+            after = count(after).await;
+        }
+        assert_eq!(
+            (usages().await, uncounted().await),
+            ((expected, expected), vec![])
+        );
+    }
+    let sum = fresh[0].sum("bytes", "tim_remote_usage").await;
+    assert_eq!(sum, expected.to_string(), "Alice's event is not charged");
+
+    for mid in &large[1..] {
+        send(Operation::Revoke(*mid), b"").await;
+    }
+    let (counted, expected) = usages().await;
+    assert!(counted == expected && counted < 100 << 10, "{counted} {expected}");
+}
+
+#[tokio::test]
+async fn retention_waits_for_exactly_the_hosted_addresses() {
+    let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
+    let (alice, bob) = users();
+    raise_level(&alpha).await;
+    let (chat, database) = (alpha.befriend(&alice, &beta, &bob).await, &alpha.site.database);
+    for _ in 0..3 {
+        let request = Request::direct(&alice, bob.address);
+        alpha.send(&request, Operation::Message, b"text").await;
+    }
+    let mut retention = Retention::default();
+    (retention.direct.age_ns, retention.direct.undelivered_ns) = (Some(1), Some(OWED_FOR_NS));
+    let trim = async |hosted: &[&User]| {
+        let walked = database.trim_page(&retention, None, now_ns()).await.unwrap();
+        let hosted = Vec::from_iter(hosted.iter().map(|user| user.address));
+        let removed = database.trim_waiting(&walked.waiting[0], &hosted, now_ns()).await;
+        walked.removed + removed.unwrap()
+    };
+    let cursor = |user: &User| CursorId {
+        conversation: chat.id(),
+        account: user.address.account(),
+        class: DeviceClass(1),
+    };
+    alpha.site.confirm(&cursor(&alice), 4).await;
+    assert_eq!(trim(&[&alice]).await, 0, "the events are owed");
+    database.drop_owed(OwedPeer::Router).await.unwrap();
+    assert_eq!(trim(&[&alice, &bob]).await, 0, "Bob has no cursor");
+    alpha.site.confirm(&cursor(&bob), 3).await;
+    assert_eq!(trim(&[&alice, &bob]).await, 3);
+    assert_eq!(trim(&[&alice]).await, 1, "Bob has moved away");
 }
