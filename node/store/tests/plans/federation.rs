@@ -9,18 +9,21 @@ use tim_store::Removal;
 
 use crate::site::Site;
 use crate::support::{EPOCH, Engine, Fresh};
-pub(crate) use cluster::Cluster;
-use cluster::{Request, user};
+pub(crate) use cluster::{Cluster, Request, user};
 
 const EVENTS: usize = 8;
+
+pub(crate) fn address(number: usize) -> Address {
+    let mut address = Address([0; 32]);
+    address.0[..8].copy_from_slice(&(number as u64).to_be_bytes());
+    address
+}
 
 /// Returns a cluster whose user has sent several friend requests to each of many addresses.
 pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
     let (own, alice) = (Cluster::open(fresh, 1).await, user(11, 1, &[1]));
     for number in 0..crate::PAIRS {
-        let mut address = Address([0; 32]);
-        address.0[..8].copy_from_slice(&(number as u64).to_be_bytes());
-        let request = Request::direct(&alice, address);
+        let request = Request::direct(&alice, address(number));
         let submissions = (0..EVENTS).map(|_| request.submission(Operation::AddFriend, b"", 1));
         own.site.submit(submissions.collect()).await;
     }

@@ -1,0 +1,294 @@
+//! Mailboxes, the usage of other clusters, swept cursors, copies of attachments and retention in signed logs.
+
+use tim_core::border::sweep::Kind;
+use tim_core::conversation::Operation;
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::StoredLevel;
+use tim_core::id::{ContentHash, ConversationId, DeviceClass, Seq, Slot};
+use tim_core::mailbox::{self, Context, Limits, MailboxId, Position};
+use tim_core::placement::SLOT_COUNT;
+use tim_federation::{ClusterId, Conversation, OWED_FOR_NS, Payer};
+use tim_store::attachment::{Attachment, AttachmentState, Carrier, Quota, Replication, ScanCursor};
+use tim_store::replication::RemoteRecord;
+use tim_store::{CursorAdvance, Database, Peer, Removal, Retention};
+
+use crate::federation::{self, Cluster, Request, address, user};
+use crate::site::now_ns;
+use crate::support::{self, EPOCH, Engine, Fresh, next_key};
+use crate::{PAIRS, analyze, reads_too_much, rooms};
+
+/// A statement is checked if it names one of these. Other tables are empty here, so engines may scan them.
+const TABLES: [&str; 9] = [
+    "tim_mailbox",
+    "tim_remote_usage",
+    "tim_attachment",
+    "tim_peer",
+    "tim_signed_event",
+    "tim_event",
+    "tim_replica",
+    "tim_member ",
+    "tim_room_member",
+];
+/// Parts of statements that must have run.
+const EXPECTED: [&str; 14] = [
+    "tim_mailbox_entry e ON",
+    "SELECT origin, seq, size FROM tim_mailbox_entry",
+    "DELETE FROM tim_mailbox_entry",
+    "FROM tim_mailbox WHERE",
+    "AND bytes > 0",
+    "FROM tim_remote_usage u",
+    "DELETE FROM tim_remote_usage",
+    "AND event > ?",
+    "account, class, position FROM tim_member",
+    "ORDER BY e.seq DESC LIMIT 1",
+    "AND attachment > ?",
+    "UPDATE tim_event SET listed = 0",
+    "SELECT event, message, header FROM tim_signed_event",
+    "SELECT MAX(seq) FROM (SELECT seq FROM tim_event",
+];
+/// Scans page by slot. A page of a small table is most of it, so they begin here.
+const LAST_SLOTS: Slot = Slot(SLOT_COUNT - SLOT_COUNT / 32);
+const CONTEXT: Context = Context {
+    origin: 0,
+    today: 20_000,
+    started_seconds: 0,
+    limits: Limits {
+        bytes: 1 << 20,
+        entries: 1_000,
+        entry_days: 10,
+        idle_days: 20,
+    },
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_sqlite_reads_no_whole_table() {
+    Box::pin(check(Engine::Sqlite)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_postgres_reads_no_whole_table() {
+    Box::pin(check(Engine::Postgres)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_mariadb_reads_no_whole_table() {
+    Box::pin(check(Engine::MariaDb)).await;
+}
+
+async fn check(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let own = federation::fill(&fresh).await;
+    let database = &own.site.database;
+    let [before, after] = [FeatureLevel::BASE, FeatureLevel::SUPPORTED].map(StoredLevel::at);
+    assert!(database.replace_level(before, after).await.unwrap());
+    support::migrate_online(database).await;
+    rooms::fill(database).await;
+    fill(database).await;
+    analyze(&fresh).await;
+    database.explain_from_now_on();
+    use_mailboxes(database).await;
+    measure_usage(database).await;
+    sweep_cursors(database).await;
+    copy_attachments(database).await;
+    Box::pin(expire(&own)).await;
+
+    let mut explained = database.explained();
+    for part in EXPECTED {
+        assert!(explained.iter().any(|one| one.text.contains(part)), "{part}");
+    }
+    explained.retain(|one| TABLES.iter().any(|table| one.text.contains(table)));
+    explained.retain(reads_too_much);
+    assert!(explained.is_empty(), "{explained:#?}");
+}
+
+fn chat(number: usize) -> ConversationId {
+    Conversation::Direct(user(11, 1, &[1]).address, address(number)).id()
+}
+
+/// A mailbox ignores repeated data, so entries differ in size.
+fn put(bytes: usize) -> mailbox::Operation {
+    mailbox::Operation::Put {
+        key: None,
+        new_key: None,
+        data: vec![0; bytes].into(),
+    }
+}
+
+/// Returns the mailbox's heads after the last operation.
+async fn change(
+    database: &Database,
+    number: usize,
+    today: u32,
+    operations: Vec<mailbox::Operation>,
+) -> Position {
+    let id = MailboxId(address(number).0);
+    let changes = Vec::from_iter(operations.into_iter().map(|one| ((id, one), EPOCH)));
+    let context = Context { today, ..CONTEXT };
+    let outcomes = database.change_mailboxes(&changes, &context, None).await;
+    outcomes.unwrap().pop().unwrap().unwrap().unwrap()
+}
+
+async fn reserve_copy(database: &Database, number: usize) -> Attachment {
+    let copy = Attachment {
+        owner: address(number).account(),
+        id: next_key(),
+        conversation: chat(0),
+        name: "a.png".to_owned(),
+        media_type: "image/png".to_owned(),
+        size: 1,
+        expires_ms: 1,
+        state: AttachmentState::Reserved,
+        version: 0,
+        replication: Replication {
+            copy_of: Some(Carrier {
+                key: next_key(),
+                client_id: None,
+                content: ContentHash::default(),
+            }),
+            ..Replication::default()
+        },
+    };
+    let quota = Quota {
+        bytes: 100,
+        files: 100,
+        pending: 100,
+    };
+    let reserved = database.reserve_attachment(EPOCH, &copy, quota).await;
+    assert_eq!(reserved.unwrap(), Ok(()));
+    copy
+}
+
+/// Adds mailboxes, charges, clusters, cursors and attachments.
+async fn fill(database: &Database) {
+    let mut advances = Vec::new();
+    for number in 0..PAIRS {
+        let (chat, peer) = (chat(number), ClusterId(address(number).0));
+        let create = mailbox::Operation::Create {
+            key: [1; 32],
+            last_day: None,
+        };
+        let operations = [create].into_iter().chain((100..110).map(put));
+        change(database, number, CONTEXT.today, operations.collect()).await;
+        let records = [0, 1, 2, 3].map(|one| RemoteRecord::Participant(chat, address(one)));
+        let payer = Payer::conversation(peer, chat);
+        database.set_charges(EPOCH, &records, payer, 1).await.unwrap();
+        let know = |peer: &mut Peer| peer.is_known = true;
+        database.change_peer(EPOCH, &peer, &know).await.unwrap();
+        reserve_copy(database, number).await;
+        advances.extend((0..4).map(|class| CursorAdvance {
+            conversation: chat,
+            epoch: EPOCH,
+            account: address(number).account(),
+            class: DeviceClass(class),
+            from: Seq(0),
+            to: Seq(2),
+        }));
+    }
+    database.advance_cursors(&advances).await.unwrap();
+}
+
+async fn use_mailboxes(database: &Database) {
+    let read = async |position: Position| {
+        let pages = database
+            .read_mailboxes(&[((MailboxId(address(0).0), position), EPOCH)])
+            .await;
+        pages.unwrap().remove(0).unwrap().unwrap().entries.len()
+    };
+    let today = CONTEXT.today;
+    let heads = change(database, 0, today, (110..120).map(put).collect()).await;
+    change(database, 0, today, vec![put(16 << 10)]).await;
+    assert_eq!(
+        (read(heads.clone()).await, read(Position::default()).await),
+        (1, 21)
+    );
+    change(database, 0, today, vec![mailbox::Operation::Trim(heads)]).await;
+    change(database, 0, today, vec![mailbox::Operation::Delete]).await;
+    change(database, 0, today + 100, vec![mailbox::Operation::Expire]).await;
+    assert_eq!(
+        database.scan_mailboxes(None).await.unwrap().mailboxes.len(),
+        PAIRS - 1
+    );
+}
+
+async fn measure_usage(database: &Database) {
+    let records = [RemoteRecord::Participant(chat(0), address(0))];
+    assert_eq!(database.charges(EPOCH, &records).await.unwrap(), [1]);
+    assert!(
+        database
+            .remote_usage(EPOCH, LAST_SLOTS)
+            .await
+            .unwrap()
+            .usage
+            .len()
+            > 1
+    );
+    let (uncounted, _) = database.uncounted_conversations(EPOCH, LAST_SLOTS).await.unwrap();
+    database
+        .count_older_events(EPOCH, &uncounted[0], &[], None)
+        .await
+        .unwrap();
+}
+
+async fn sweep_cursors(database: &Database) {
+    let page = database
+        .digests(EPOCH, Kind::Cursors, (LAST_SLOTS, Slot(SLOT_COUNT)), 20)
+        .await;
+    let page = page.unwrap();
+    let subjects = database
+        .cursor_subjects(EPOCH, &page.cursors(&page.digests))
+        .await;
+    assert!(!subjects.unwrap().is_empty());
+}
+
+async fn copy_attachments(database: &Database) {
+    let Attachment { owner, id, .. } = reserve_copy(database, 0).await;
+    let copy = database
+        .find_attachment(EPOCH, &owner, id)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(database.replace_attachment(EPOCH, &copy).await.unwrap().is_some());
+    assert_eq!(
+        database
+            .attachments_of(EPOCH, &owner, None)
+            .await
+            .unwrap()
+            .0
+            .len(),
+        2
+    );
+    let page = database.list_attachments(EPOCH, ScanCursor::before(LAST_SLOTS));
+    assert!(!page.await.unwrap().0.is_empty());
+    database.delete_attachment(EPOCH, &owner, id).await.unwrap();
+}
+
+/// Receives, expires and removes a conversation.
+async fn expire(own: &Cluster) {
+    let (empty, database) = (Fresh::new(Engine::Sqlite).await, &own.site.database);
+    let other = Cluster::open(&empty, 2).await;
+    let (alice, bob) = (user(11, 1, &[1]), user(12, 1, &[2]));
+    let chat = own.befriend(&alice, &other, &bob).await;
+    let request = Request::direct(&bob, alice.address);
+    let mid = other.send(&request, Operation::Message, b"expired").await.mid();
+    other.send(&request, Operation::Edit(mid), b"expired").await;
+    other.send(&request, Operation::Message, b"kept").await;
+    other.ship(own, chat, &[&alice, &bob]).await;
+    let (mut retention, later_ns) = (Retention::default(), now_ns() + 2 * OWED_FOR_NS);
+    (retention.direct.entries_max, retention.direct.undelivered_ns) = (Some(1), Some(1));
+    let mut behind = None;
+    loop {
+        let walked = database.trim_page(&retention, behind, later_ns).await.unwrap();
+        for waiting in &walked.waiting {
+            database
+                .trim_waiting(waiting, &[alice.address], later_ns)
+                .await
+                .unwrap();
+        }
+        behind = walked.next;
+        if behind.is_none() {
+            break;
+        }
+    }
+    assert_eq!(own.site.texts(chat.id()).await, ["kept"]);
+    while database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+}
