@@ -1,8 +1,16 @@
 //! Compiles the `.proto` files without a protoc binary.
 
-const DEFAULT_CODEC: &str = "tonic_prost::ProstCodec";
+use protox::prost_reflect::{DescriptorPool, MessageDescriptor};
+use std::error::Error;
+use std::path::PathBuf;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+const DEFAULT_CODEC: &str = "tonic_prost::ProstCodec";
+/// The packages whose messages other clusters send.
+const BOUNDED_PACKAGES: [&str; 2] = ["federation", "border"];
+/// Limits the nesting of those messages, and so rules out recursive ones.
+const DEPTH_MAX: usize = 8;
+
+fn main() -> Result<(), Box<dyn Error>> {
     let files = [
         "proto/tim/peer/v1/common.proto",
         "proto/tim/peer/v1/link.proto",
@@ -35,16 +43,49 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ];
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
+    let output = PathBuf::from(std::env::var("OUT_DIR")?);
+    let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
+    std::fs::write(output.join("layouts.rs"), layouts(&pool)?)?;
     // `bytes::Bytes` everywhere: bodies pass through without a copy.
     tonic_prost_build::configure()
         .bytes(".")
         .compile_fds(descriptors)?;
     // The generator has one codec for all packages, and only other clusters are untrusted.
-    let path = std::path::Path::new(&std::env::var("OUT_DIR")?).join("tim.federation.v1.rs");
+    let path = output.join("tim.federation.v1.rs");
     let code = std::fs::read_to_string(&path)?;
     if !code.contains(DEFAULT_CODEC) {
         return Err(format!("the generated code no longer names {DEFAULT_CODEC}").into());
     }
     std::fs::write(path, code.replace(DEFAULT_CODEC, "crate::bounded::BoundedCodec"))?;
     Ok(())
+}
+
+/// Returns the implementations of `bounded::Bounded`.
+fn layouts(pool: &DescriptorPool) -> Result<String, Box<dyn Error>> {
+    let mut code = String::new();
+    for package in BOUNDED_PACKAGES {
+        let files = pool.files();
+        for file in files.filter(|file| file.package_name() == format!("tim.{package}.v1")) {
+            for message in file.messages() {
+                let (name, layout) = (message.name(), layout(&message, DEPTH_MAX)?);
+                code += &format!(
+                    "impl Bounded for crate::{package}::v1::{name} {{ const LAYOUT: Layout = {layout}; }}\n"
+                );
+            }
+        }
+    }
+    Ok(code)
+}
+
+fn layout(message: &MessageDescriptor, depth: usize) -> Result<String, Box<dyn Error>> {
+    let Some(depth) = depth.checked_sub(1) else {
+        return Err(format!("{} is nested too deeply", message.full_name()).into());
+    };
+    let mut nested = Vec::new();
+    for field in message.fields() {
+        if let Some(inner) = field.kind().as_message() {
+            nested.push(format!("({}, {})", field.number(), layout(inner, depth)?));
+        }
+    }
+    Ok(format!("Layout(&[{}])", nested.join(", ")))
 }

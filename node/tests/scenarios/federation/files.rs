@@ -15,7 +15,7 @@ use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Command, TimMessage};
 
 const ALICE: Master = Master(1);
-/// A copy of it takes three steps. Like ciphertext, its bytes must not read as protobuf fields, which links limit.
+/// A copy of it takes three steps.
 const LARGE: usize = 4_500_000;
 
 struct Sent {
@@ -125,7 +125,8 @@ async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let mut new = add_standby(&net).await;
 
     net.delay(ALPHA, GAMMA, Duration::from_millis(50));
-    let large = send(&net[ALPHA], &mut alice, &bob.id, vec![7; LARGE]).await;
+    // These bytes read as millions of protobuf fields, which links limit.
+    let large = send(&net[ALPHA], &mut alice, &bob.id, vec![8; LARGE]).await;
     until_copying(&net[GAMMA]).await;
     net.cut(ALPHA, GAMMA);
     tokio::time::sleep(Duration::from_secs(2)).await;

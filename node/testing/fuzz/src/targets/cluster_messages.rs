@@ -1,23 +1,22 @@
 //! Shipments, comparisons, signals and accounts from other clusters, chosen by the first byte. Every signature counts as valid.
 
-use prost::Message as _;
 use tim_core::border::account::{AccountRecord, AccountState, LiveAccount};
 use tim_federation::{Arrival, ClusterId, Network, Rules};
 use tim_peer::federation::{is_ciphertext, receive};
 use tim_peer::shipments::{Claim, Signal, encode_heads, encode_name};
-use tim_proto::bounded::is_bounded;
+use tim_proto::bounded::{self, Bounded};
 use tim_proto::federation::v1 as proto;
 
 use super::federation::AcceptAll;
 
 pub(super) fn check(input: &[u8]) {
-    let Some((kind, bytes)) = input.split_first().filter(|(_, bytes)| is_bounded(bytes)) else {
+    let Some((kind, bytes)) = input.split_first() else {
         return;
     };
     match kind % 4 {
-        0 => shipment(proto::Shipment::decode(bytes).unwrap_or_default()),
+        0 => shipment(decode(bytes)),
         1 => {
-            let comparison = proto::Comparison::decode(bytes).unwrap_or_default();
+            let comparison: proto::Comparison = decode(bytes);
             if let Some(claim) = Claim::of_comparison(comparison.clone()) {
                 assert_eq!(Some(encode_name(claim.conversation)), comparison.conversation);
                 assert_eq!(encode_heads(&claim.heads), comparison.heads);
@@ -25,11 +24,17 @@ pub(super) fn check(input: &[u8]) {
         }
         3 => account(bytes),
         _ => {
-            if let Some(signal) = Signal::decode(&proto::Signal::decode(bytes).unwrap_or_default()) {
+            if let Some(signal) = Signal::decode(&decode(bytes)) {
                 assert_eq!(Signal::decode(&signal.encode()), Some(signal));
             }
         }
     }
+}
+
+/// Returns an empty message for bytes that a link refuses.
+fn decode<M: Bounded>(bytes: &[u8]) -> M {
+    let decoded = bounded::check::<M>(bytes).map(|()| M::decode(bytes).unwrap_or_default());
+    decoded.unwrap_or_default()
 }
 
 /// An address's other host must not be able to change more than profile, devices and keys.
