@@ -4,7 +4,6 @@ use super::Databases;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Seq};
-use tim_core::placement::SLOT_COUNT;
 use tim_store::Removal;
 use tim_store::attachment::{Attachment, Carrier, Exceeded, MessageState, Quota, ScanCursor, Usage};
 
@@ -90,16 +89,10 @@ impl Databases {
         &self,
         after: ScanCursor,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), Report> {
-        let map = self.map();
-        let (name, until) = (&map.range_of(after.slot()).database, map.end_of(after.slot()));
-        let page = self
-            .database(name)?
-            .scan_attachments_until(Some(after), until)
-            .await;
-        self.note(name, &page, false);
-        let (records, next) = page.map_err(|error| error.report())?;
-        let next_range = (until.0 < SLOT_COUNT).then(|| ScanCursor::before(until));
-        Ok((records, next.or(next_range)))
+        self.at_slot(after.slot(), false, |database, epoch| async move {
+            database.list_attachments(epoch, after).await
+        })
+        .await
     }
 
     /// See [`tim_store::Database::attachments_of`].

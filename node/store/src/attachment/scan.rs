@@ -14,7 +14,7 @@ use crate::read;
 use crate::repartition::rows::{Behind, SlotRange, condition};
 use crate::schema::{ATTACHMENT, MESSAGE};
 use crate::store::Database;
-use crate::transaction::summary;
+use crate::transaction::{Transaction, summary};
 
 const PAGE_ROWS: usize = 100;
 
@@ -85,34 +85,54 @@ impl Database {
         &self,
         after: Option<ScanCursor>,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
-        self.scan_attachments_until(after, Slot(SLOT_COUNT)).await
+        self.transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let page = self
+                    .attachment_page(&transaction, after, Slot(SLOT_COUNT))
+                    .await?;
+                Ok((transaction, page))
+            })
+        })
+        .await
     }
 
-    /// As [`Self::scan_attachments`], for the slots before `until`.
+    /// Returns a page of the records in the cursor's range, and the cursor for the next one, which may be in the next range. It
+    /// takes the fence, so a range that has moved away never appears empty.
     ///
     /// # Errors
-    /// Any of the database.
-    pub async fn scan_attachments_until(
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn list_attachments(
         &self,
+        epoch: Epoch,
+        after: ScanCursor,
+    ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let range = transaction.admit_range(after.slot(), Slot(SLOT_COUNT), epoch);
+                let until = range.await?.until;
+                let (records, next) = self.attachment_page(&transaction, Some(after), until).await?;
+                let next_range = (until.0 < SLOT_COUNT).then(|| ScanCursor::before(until));
+                Ok((transaction, (records, next.or(next_range))))
+            })
+        })
+        .await
+    }
+
+    async fn attachment_page(
+        &self,
+        transaction: &Transaction,
         after: Option<ScanCursor>,
         until: Slot,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
-        let rows = self
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let all = SlotRange { from: Slot(0), until };
-                    let behind = Behind(after.map(|cursor| cursor.0.cells()));
-                    let (condition, values) = condition(self.engine(), &ATTACHMENT, all, &behind);
-                    let text = format!(
-                        "SELECT {COLUMNS}, slot FROM tim_attachment WHERE {condition} \
-                         ORDER BY slot, account, attachment LIMIT {PAGE_ROWS}"
-                    );
-                    let rows = transaction
-                        .rows(summary("SELECT", ATTACHMENT.name), &text, values)
-                        .await?;
-                    Ok((transaction, rows))
-                })
-            })
+        let all = SlotRange { from: Slot(0), until };
+        let behind = Behind(after.map(|cursor| cursor.0.cells()));
+        let (condition, values) = condition(self.engine(), &ATTACHMENT, all, &behind);
+        let text = format!(
+            "SELECT {COLUMNS}, slot FROM tim_attachment WHERE {condition} \
+             ORDER BY slot, account, attachment LIMIT {PAGE_ROWS}"
+        );
+        let rows = transaction
+            .rows(summary("SELECT", ATTACHMENT.name), &text, values)
             .await?;
         let cursor = |row: &QueryResult| {
             Ok(ScanCursor(Key {

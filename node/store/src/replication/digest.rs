@@ -144,7 +144,7 @@ impl Transaction {
     }
 
     /// Prepares a scan in key order: takes the fence of `from` for reading, and returns the part of `[from, until)` that it covers.
-    pub(super) async fn admit_range(
+    pub(crate) async fn admit_range(
         &mut self,
         from: Slot,
         until: Slot,

@@ -1,12 +1,12 @@
 //! The records of attachments.
 
 use tim_core::conversation::Operation;
-use tim_core::id::{ContentHash, Mid, Slot};
+use tim_core::id::{ContentHash, Epoch, Mid, Slot};
 use tim_core::placement;
 use tim_store::attachment::{
     Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication, ScanCursor, Usage,
 };
-use tim_store::{Limits, Removal};
+use tim_store::{Limits, Removal, StoreError};
 
 use crate::support::{
     EPOCH, Engine, Fresh, Pair, append_one, next_key, on_every_engine, stored, submission, with_friends,
@@ -89,11 +89,16 @@ async fn copy_is_reserved_once_and_listed_by_slot_and_owner(engine: Engine) {
     assert_eq!((usage.bytes, usage.files, usage.pending), (600, 1, 0));
 
     let Slot(slot) = placement::slot(pair.one.as_bytes());
-    for (from, until, count) in [(slot, slot + 1, 1), (0, slot, 0), (slot + 1, slot + 2, 0)] {
-        let page = database.scan_attachments_until(Some(ScanCursor::before(Slot(from))), Slot(until));
-        let found: Vec<_> = page.await.unwrap().0.iter().map(|one| one.replication).collect();
-        assert_eq!(found, vec![copy.replication; count]);
+    for (from, count) in [(0, 1), (slot, 1), (slot + 1, 0)] {
+        let page = database.list_attachments(EPOCH, ScanCursor::before(Slot(from)));
+        let (records, next) = page.await.unwrap();
+        let found: Vec<_> = records.iter().map(|one| one.replication).collect();
+        assert_eq!((found, next), (vec![copy.replication; count], None));
     }
+    let stale = database
+        .list_attachments(Epoch(2), ScanCursor::before(Slot(0)))
+        .await;
+    assert!(matches!(stale, Err(StoreError::FenceRefused { .. })), "{stale:?}");
     let (others, _) = database.attachments_of(EPOCH, &pair.other, None).await.unwrap();
     assert_eq!(others, []);
 }
