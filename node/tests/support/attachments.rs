@@ -1,6 +1,7 @@
-//! A cluster's attachment directory.
+//! A cluster's attachment store.
 
-use super::TestCluster;
+use super::database::Seaweed;
+use super::{TestCluster, replace_file};
 use std::path::{Path, PathBuf};
 
 impl TestCluster {
@@ -13,6 +14,27 @@ impl TestCluster {
     /// As [`Self::with_attachments`]. Running nodes get the section after `write_configs` and a restart.
     pub fn enable_attachments(&mut self, more: &str) {
         self.attachments = format!("directory = {:?}\n{more}\n", self.attachments_directory());
+    }
+
+    /// Stores attachments in the server's bucket.
+    pub fn with_s3(mut self, s3: &Seaweed) -> Self {
+        let [key_id, secret] = ["key-id", "secret"].map(|name| self.directory.path().join(name));
+        replace_file(&key_id, Seaweed::KEY_ID);
+        replace_file(&secret, Seaweed::SECRET_KEY);
+        self.attachments = format!(
+            "[attachments.s3]\nbucket = {:?}\nendpoint = {:?}\n\
+             access_key_id_file = {key_id:?}\nsecret_access_key_file = {secret:?}",
+            Seaweed::BUCKET,
+            s3.endpoint()
+        );
+        self
+    }
+
+    /// The heap and stacks of a node's process, without the pages of its binary.
+    pub fn anonymous_kib(&self, index: usize) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid(index))).unwrap();
+        let line = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
+        line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
     /// The path of a complete file.

@@ -20,7 +20,7 @@ pub struct Attachments {
     pub file_bytes_max: u64,
     /// Maximum total size of one account's attachments, including copies from other data centres or its other host, in bytes.
     pub quota_bytes: u64,
-    /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up to 5 MiB.
+    /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up to 8 MiB.
     pub uploads_max: u32,
     /// Maximum concurrent downloads per node. One account may use a quarter of them.
     pub downloads_max: u32,

@@ -5,7 +5,7 @@
 use crate::support::database::Seaweed;
 use crate::support::messenger::{request, with_peer};
 use crate::support::raw::{DOMAIN, Raw};
-use crate::support::{PATIENCE, TestCluster, http, replace_file};
+use crate::support::{PATIENCE, TestCluster, http};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -171,19 +171,48 @@ async fn upload_resumes_on_another_node_and_leaves_one_file() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_upload_resumes_on_s3_and_leaves_one_object() {
     let s3 = Seaweed::start().unwrap();
-    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
-    let [key_id, secret] = ["key-id", "secret"].map(|name| cluster.directory.path().join(name));
-    replace_file(&key_id, Seaweed::KEY_ID);
-    replace_file(&secret, Seaweed::SECRET_KEY);
-    cluster.attachments = format!(
-        "[attachments.s3]\nbucket = {:?}\nendpoint = {:?}\n\
-         access_key_id_file = {key_id:?}\nsecret_access_key_file = {secret:?}",
-        Seaweed::BUCKET,
-        s3.endpoint()
-    );
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_s3(&s3);
     cluster.run_all().await;
     Box::pin(upload_with_trouble(&cluster, 6 * PART)).await;
     eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
+}
+
+/// Uploads 100 MB over a connection that breaks once. Returns the most memory that this adds to the node, in KiB.
+async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
+    const SIZE: usize = 100_000_000;
+    const BROKEN: usize = SIZE / 2;
+    cluster.run_all().await;
+    let (port, content) = (cluster.nodes[0].client_port, content(SIZE));
+    let mut alice = Alice::register(&cluster).await;
+    let before = cluster.anonymous_kib(0);
+    let upload = alice.reserve(SIZE).await;
+    let mut uploading = Box::pin(async {
+        drop(begin_patch(port, &upload.path, &content, 0..BROKEN).await);
+        await_offset(port, &upload.path, BROKEN).await;
+        status(begin_patch(port, &upload.path, &content, BROKEN..SIZE).await).await
+    });
+    let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(5)));
+    let code = loop {
+        tokio::select! {
+            code = &mut uploading => break code,
+            _ = samples.tick() => peak = peak.max(cluster.anonymous_kib(0)),
+        }
+    };
+    assert_eq!(code, 204);
+    alice.client = cluster.login(0, "alice").await;
+    assert!(alice.read_back(port, &upload).await == content);
+    peak - before
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_interrupted_upload_of_100_mb_takes_bounded_memory() {
+    let (s3, prepare) = (Seaweed::start().unwrap(), || {
+        TestCluster::prepare(1, &["d0"]).steady()
+    });
+    let directory = Box::pin(memory_of_large_upload(prepare().with_attachments(""))).await;
+    let bucket = Box::pin(memory_of_large_upload(prepare().with_s3(&s3))).await;
+    eprintln!("the upload added {directory} KiB with a directory and {bucket} KiB with S3");
+    assert!(directory.max(bucket) * 1_024 < 16_000_000);
 }
 
 async fn crash_and_restart(cluster: &mut TestCluster, alice: &mut Alice, minutes_later: u64) {
