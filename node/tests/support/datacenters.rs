@@ -230,6 +230,11 @@ impl Deployment {
         self.set_mode(one, other, Mode::Cut);
     }
 
+    /// As [`Self::cut`], but `callee` can still call `caller`.
+    pub fn cut_calls(&self, caller: usize, callee: usize) {
+        self.links[&(caller, callee)].set(Mode::Cut);
+    }
+
     /// Stops forwarding between two data centres without closing anything.
     pub fn black_hole(&self, one: usize, other: usize) {
         self.set_mode(one, other, Mode::BlackHole);

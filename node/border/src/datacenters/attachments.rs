@@ -69,6 +69,7 @@ impl attachments_server::Attachments for Handler {
             conversation: Bytes::copy_from_slice(&file.conversation.0),
             message: Bytes::copy_from_slice(&file.message.0),
             client_id: file.client_id,
+            mid: file.mid.0,
         };
         Ok(Response::new(ListAttachmentsResponse {
             attachments: files.into_iter().map(encode).collect(),

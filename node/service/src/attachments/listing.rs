@@ -2,7 +2,8 @@
 
 use super::Attachments;
 use crate::error::Error;
-use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, Seq};
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, MessageKey, Mid};
 use tim_store::attachment::{Attachment, MessageState, ScanCursor};
 
 /// An attachment, named by its message as every data centre knows it.
@@ -12,6 +13,19 @@ pub struct SentFile {
     pub conversation: ConversationId,
     pub message: MessageKey,
     pub client_id: Option<i64>,
+    pub mid: Mid,
+}
+
+impl SentFile {
+    pub(super) fn of(conversation: ConversationId, entry: &Entry) -> Self {
+        Self {
+            sender: entry.sender.clone(),
+            conversation,
+            message: entry.key,
+            client_id: entry.client_id,
+            mid: entry.mid(),
+        }
+    }
 }
 
 impl Attachments {
@@ -19,8 +33,7 @@ impl Attachments {
     #[crate::boxed]
     pub async fn list(&self, after: ScanCursor) -> Result<(Vec<SentFile>, Option<ScanCursor>), Error> {
         let (records, next) = self.runtime.databases.list_attachments(after).await?;
-        let files = self.sent_among(records).await?;
-        Ok((files.into_iter().map(|(file, _)| file).collect(), next))
+        Ok((self.sent_among(records).await?, next))
     }
 
     /// Returns a page of one sender's files by the `mid` of their messages, and the value of `after` for the next one.
@@ -30,31 +43,22 @@ impl Attachments {
         sender: &AccountId,
         after: Option<[u8; 16]>,
     ) -> Result<(Vec<(ConversationId, Mid)>, Option<[u8; 16]>), Error> {
-        let databases = &self.runtime.databases;
-        let (records, next) = databases.attachments_of(sender, after).await?;
-        let mut messages = Vec::new();
-        for (file, seq) in self.sent_among(records).await? {
-            let entry = databases.entry_at(&file.conversation, seq).await?;
-            messages.extend(entry.map(|entry| (file.conversation, entry.mid())));
-        }
-        Ok((messages, next))
+        let (records, next) = self.runtime.databases.attachments_of(sender, after).await?;
+        let files = self.sent_among(records).await?;
+        let messages = files.iter().map(|file| (file.conversation, file.mid));
+        Ok((messages.collect(), next))
     }
 
-    /// Returns the complete files that have a live message, with the message's position.
-    async fn sent_among(&self, records: Vec<Attachment>) -> Result<Vec<(SentFile, Seq)>, Error> {
+    /// Returns the complete files that have a live message.
+    async fn sent_among(&self, records: Vec<Attachment>) -> Result<Vec<SentFile>, Error> {
         let (databases, mut files) = (&self.runtime.databases, Vec::new());
         for record in records.iter().filter(|record| record.content_key().is_some()) {
             for carrier in record.carriers() {
                 if let (MessageState::Live, seq) =
                     databases.find_carrier(&record.conversation, *carrier).await?
                 {
-                    let file = SentFile {
-                        sender: record.owner.clone(),
-                        conversation: record.conversation,
-                        message: carrier.key,
-                        client_id: carrier.client_id,
-                    };
-                    files.push((file, seq));
+                    let entry = databases.entry_at(&record.conversation, seq).await?;
+                    files.extend(entry.map(|entry| SentFile::of(record.conversation, &entry)));
                     break;
                 }
             }

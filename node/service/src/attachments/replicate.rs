@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use queue::{Lane, Queue, Step, Turn};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Entry, EventRef};
 use tim_core::id::{ContentHash, ConversationId, DataCenterNumber, MessageKey, Mid};
 use tim_federation::{Address, ClusterId};
 use tim_node_network::Network;
@@ -42,9 +42,9 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     Held,
-    /// The message is erased, or has no attachment.
+    /// The message is erased or has expired, or has no attachment.
     Unneeded,
-    /// The message has not arrived, or retention has removed it.
+    /// The message has not arrived.
     NoMessage,
     /// The copy is queued, unless the queue is full or the obstacle rules it out.
     Missing(Option<Obstacle>),
@@ -83,15 +83,6 @@ fn declared(entry: &Entry) -> Option<(MessageKey, u64)> {
     Some((parse_id(id)?, size.parse().ok()?))
 }
 
-fn file_of(conversation: ConversationId, entry: &Entry) -> SentFile {
-    SentFile {
-        sender: entry.sender.clone(),
-        conversation,
-        message: entry.key,
-        client_id: entry.client_id,
-    }
-}
-
 /// Returns the record of a copy, without the description that its source supplies.
 fn blank_record(file: SentFile, id: MessageKey) -> Attachment {
     let carrier = Carrier {
@@ -127,7 +118,7 @@ impl Attachments {
         if declared(entry).is_none() {
             return Ok(Standing::Unneeded);
         }
-        self.want_listed(file_of(conversation, entry), entry.mid.map(Mid::origin))
+        self.want_listed(SentFile::of(conversation, entry), entry.mid.map(Mid::origin))
             .await
     }
 
@@ -141,13 +132,27 @@ impl Attachments {
         if self.locate_here(&file.sender, file.message).await?.is_some() {
             return Ok(Standing::Held);
         }
+        // This comes first, so that a message which arrives between the two queries does not count as expired.
+        if !self.has_arrived(&file).await? {
+            return Ok(Standing::NoMessage);
+        }
         let id = attachment_id(file.message);
         let (record, origin) = (blank_record(file, id), Origin::DataCenters(peer));
         Ok(match self.message_state(&record).await? {
-            MessageState::Absent => Standing::NoMessage,
-            MessageState::Erased => Standing::Unneeded,
+            MessageState::Absent | MessageState::Erased => Standing::Unneeded,
             MessageState::Live => self.enqueue(Lane::DataCenters, Job { record, origin }),
         })
+    }
+
+    /// Returns whether replication has nothing more to deliver of a file's message, although retention may have removed it since.
+    async fn has_arrived(&self, file: &SentFile) -> Result<bool, Error> {
+        // A message from before replication comes only with the initial copy.
+        if file.mid.as_seq().is_some() {
+            return Ok(true);
+        }
+        let (mid, id) = (file.mid, file.message);
+        let wanted = [(file.conversation, vec![EventRef { mid, id }])];
+        Ok(self.runtime.databases.has_events(&wanted).await? == [true])
     }
 
     /// Queues the copy of a message's attachment. The caller has checked that this cluster and `host` both host its sender.
@@ -169,7 +174,7 @@ impl Attachments {
             return Ok(Standing::NoMessage);
         };
         let record_id = copy_id(&entry.sender, conversation, id);
-        let mut record = blank_record(file_of(conversation, entry), record_id);
+        let mut record = blank_record(SentFile::of(conversation, entry), record_id);
         (record.size, record.replication.is_unverified) = (size, true);
         let origin = Origin::Host(Foreign::new(network, host, (log.name, sender), id));
         Ok(self.enqueue(Lane::Cluster(host), Job { record, origin }))

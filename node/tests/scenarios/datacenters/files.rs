@@ -1,14 +1,17 @@
 //! Copies of attachments, and the retirement that waits for them.
 
+use crate::support::authority::base64_key;
+use crate::support::database::Seaweed;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::federation::users::eventually;
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, http, node_binary, operator, repartition, replace_file};
 use serde_json::Value;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
+use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::operation::{NORMAL, REVOKE};
@@ -38,7 +41,11 @@ struct Alice {
 
 impl Alice {
     async fn log_in(cluster: &TestCluster, id: &str) -> Self {
-        let mut client = cluster.login(0, "alice").await;
+        Self::log_in_as(cluster, "alice", id).await
+    }
+
+    async fn log_in_as(cluster: &TestCluster, name: &str, id: &str) -> Self {
+        let mut client = cluster.login(0, name).await;
         client.offline().await;
         let (id, port) = (id.to_owned(), cluster.nodes[0].client_port);
         Self { id, client, port }
@@ -156,6 +163,228 @@ async fn copies_continue_after_a_crash_and_are_erased_with_their_message() {
     until_files(&sites[WEST], 1).await;
     sites.run(EAST).await;
     until_files(&sites[EAST], 1).await;
+}
+
+/// East has sent one file before it had a peer, and one since. West has not run yet.
+async fn before_west_joins(mut east: TestCluster, west: TestCluster) -> (Deployment, Alice, [Sent; 2]) {
+    east.run_all().await;
+    let id = east.register(0, "alice").await;
+    let first = Alice::log_in(&east, &id).await.send(10).await;
+    let mut sites = Deployment::default();
+    sites.adopt(east);
+    sites.adopt(west);
+    sites.restart(EAST).await;
+    let is_active = |_, status: &str| status.contains(r#""phase":"Active""#);
+    for node in 0..sites[EAST].nodes.len() {
+        sites[EAST].until(node, "/status", "replicating", is_active).await;
+    }
+    let mut alice = Alice::log_in(&sites[EAST], &id).await;
+    let second = alice.send(20).await;
+    assert_eq!(first.mid, Some(1), "a position, as before replication");
+    assert!(second.mid > Some(2), "the mid of an event");
+    (sites, alice, [first, second])
+}
+
+/// Returns a node that has a queued copy.
+async fn copying_node(cluster: &TestCluster) -> usize {
+    for (index, node) in cluster.nodes.iter().enumerate() {
+        let (_, metrics) = http::get(node.admin_port, "/metrics").await.unwrap();
+        if metrics.lines().any(|line| line == "tim_attachment_copy_queued 1") {
+            return index;
+        }
+    }
+    panic!("no node is copying");
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_killed_one() {
+    // These two databases have their homes on different nodes.
+    let [east, west] = [(); 2].map(|()| TestCluster::prepare(2, &["d0", "d2"]).with_attachments(""));
+    let (mut sites, alice, earlier) = Box::pin(before_west_joins(east, west)).await;
+    sites.run_all().await;
+    until_files(&sites[WEST], 2).await;
+
+    // A conversation's home copies its files. Only one of the two nodes also compares the lists.
+    let (mut was_killed, mut senders) = ([false; 2], Vec::new());
+    while was_killed != [true; 2] {
+        assert!(senders.len() < 20, "one node is the home of every conversation");
+        // Lets the comparisons that follow a start end.
+        sites[WEST].advance(Duration::from_secs(5)).await;
+        let name = format!("sender{}", senders.len());
+        let id = sites[EAST].register(0, &name).await;
+        let mut sender = Alice::log_in_as(&sites[EAST], &name, &id).await;
+        sites.delay(EAST, WEST, Duration::from_millis(50));
+        let file = sender.send(LARGE).await;
+        until_copying(&sites[WEST]).await;
+        let node = copying_node(&sites[WEST]).await;
+        if !std::mem::replace(&mut was_killed[node], true) {
+            sites[WEST].kill(node);
+            assert_eq!(sites[WEST].attachment_counts().0, 2 + senders.len());
+            // A copy that started over would fail.
+            damage_first_byte(&sites[EAST].attachment_file(&file.id));
+        }
+        sites.heal(EAST, WEST);
+        senders.push((name, id, file));
+        until_files(&sites[WEST], 2 + senders.len()).await;
+        sites.run_all().await;
+    }
+
+    sites.kill(EAST);
+    let mut alice = Alice::log_in(&sites[WEST], &alice.id).await;
+    for file in &earlier {
+        alice.assert_downloads(file).await;
+    }
+    for (name, id, file) in &senders {
+        let mut sender = Alice::log_in_as(&sites[WEST], name, id).await;
+        sender.assert_downloads(file).await;
+    }
+}
+
+/// Sends a file, and moves the record of its unfinished copy to west's other database.
+async fn send_during_split(sites: &Deployment, alice: &mut Alice) -> Sent {
+    repartition::await_control_group(&sites[WEST]).await;
+    let (mut control, id) = (operator::connect(&sites[WEST], 0).await, "split");
+    let split = StartRepartitionRequest {
+        operation_id: id.to_owned(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        manual_cutover: true,
+        ..Default::default()
+    };
+    assert_eq!(repartition::start(&mut control, split).await, None);
+    repartition::until(&mut control, id, |split| {
+        split.phase() == RepartitionPhase::ReadyToCutOver
+    })
+    .await;
+    let file = alice.send(LARGE).await;
+    until_copying(&sites[WEST]).await;
+    let approval = UpdateRepartitionRequest {
+        operation_id: id.to_owned(),
+        approved: true,
+        ..Default::default()
+    };
+    control.update_repartition(approval).await.unwrap();
+    repartition::until(&mut control, id, |split| {
+        split.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+    file
+}
+
+async fn until_storage_key(cluster: &TestCluster, stage: &str) {
+    let fits = |_, body: &str| {
+        serde_json::from_str::<Value>(body).is_ok_and(|status| status["storageKey"][stage] == 2)
+    };
+    cluster.until(0, "/status", stage, fits).await;
+}
+
+/// Backs up west, deletes its databases and files, and restores it.
+fn restore_west(sites: &mut Deployment) {
+    let place = sites[WEST].directory.path().join("backup");
+    let config = sites[WEST].nodes[0].directory.join("node.toml");
+    let run = |arguments: [&str; 2]| {
+        let mut command = std::process::Command::new(node_binary());
+        command.args(arguments).arg(&place).arg("--config").arg(&config);
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    sites.kill(WEST);
+    run(["backup", "--to"]);
+    sites.wipe(WEST);
+    for file in sites[WEST].attachment_files() {
+        std::fs::remove_file(file).unwrap();
+    }
+    run(["restore", "--from"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
+    let mut sites = Deployment::default();
+    for _ in [EAST, WEST] {
+        sites.adopt(site().with_attachments(""));
+    }
+    sites[WEST].extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+    sites.run_all().await;
+    let id = sites[EAST].register(0, "alice").await;
+    let mut alice = Alice::log_in(&sites[EAST], &id).await;
+    sites.delay(EAST, WEST, Duration::from_millis(300));
+
+    let moved = Box::pin(send_during_split(&sites, &mut alice)).await;
+    // From here on, west cannot fetch the file's beginning again.
+    damage_first_byte(&sites[EAST].attachment_file(&moved.id));
+    let ring = [7, 8].map(base64_key).join("\n");
+    replace_file(&sites[WEST].directory.path().join("storage.key"), &ring);
+    until_storage_key(&sites[WEST], "active").await;
+    sites.cut(EAST, WEST);
+    until_storage_key(&sites[WEST], "completed").await;
+    assert_eq!(sites[WEST].attachment_counts().0, 0, "the copy is unfinished");
+    sites.delay(EAST, WEST, Duration::from_millis(50));
+    until_files(&sites[WEST], 1).await;
+
+    // A backup has the record of an unfinished copy, but not its parts.
+    let unfinished = Alice::log_in(&sites[EAST], &id).await.send(LARGE).await;
+    until_copying(&sites[WEST]).await;
+    restore_west(&mut sites);
+    assert_eq!(sites[WEST].attachment_counts(), (1, 0));
+    sites.heal(EAST, WEST);
+    sites.run(WEST).await;
+    until_files(&sites[WEST], 2).await;
+
+    sites.in_sync().await;
+    sites.kill(EAST);
+    let mut alice = Alice::log_in(&sites[WEST], &id).await;
+    for (file, remaining) in [(moved, 1), (unfinished, 0)] {
+        alice.assert_downloads(&file).await;
+        alice.revoke(&file).await;
+        until_files(&sites[WEST], remaining).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
+    let (s3, mut sites) = (Seaweed::start().unwrap(), Deployment::default());
+    sites.adopt(site().with_attachments(""));
+    sites.adopt(site().with_s3(&s3));
+    sites.run_all().await;
+    let id = sites[EAST].register(0, "alice").await;
+    let file = Alice::log_in(&sites[EAST], &id).await.send(LARGE).await;
+    // The series of failed attempts have a label.
+    let has_copied = |_, metrics: &str| metrics.contains("\ntim_attachment_copy_attempts_total ");
+    sites[WEST].until(0, "/metrics", "done copying", has_copied).await;
+    eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
+
+    sites.in_sync().await;
+    sites.kill(EAST);
+    let mut alice = Alice::log_in(&sites[WEST], &id).await;
+    alice.assert_downloads(&file).await;
+    alice.revoke(&file).await;
+    eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_retirement_waits_for_a_message_that_is_owed_but_not_for_expired_ones() {
+    let mut west = site().with_attachments("sweep_interval_seconds = 1");
+    west.extra = "[storage.retention]\nentries_per_conversation_max = 1\ninterval_seconds = 1\n".to_owned();
+    let (mut sites, mut alice, _) = Box::pin(before_west_joins(site().with_attachments(""), west)).await;
+    sites.run_all().await;
+    let expired = alice.send(30).await;
+    let has_copy = async || sites[WEST].attachment_file(&expired.id).exists();
+    eventually("the file is copied", has_copy).await;
+    alice.submit(TimMessage::direct(alice.id.as_str(), NORMAL)).await;
+    until_files(&sites[WEST], 0).await;
+
+    sites.cut_calls(EAST, WEST);
+    let owed = alice.send(40).await;
+    sites.retire(EAST);
+    until_west_reports(&sites, 1, &["TIM-N187", "the messages of 1 "]).await;
+    sites[WEST].advance(Duration::from_secs(10)).await;
+    assert_ne!(sites.peer_status(WEST, EAST).await["state"], "Retired");
+    sites.heal(EAST, WEST);
+    sites.until_peer(WEST, EAST, "Retired").await;
+    assert_eq!(sites[EAST].attachment_counts(), (4, 0));
+    sites.kill(EAST);
+    let mut alice = Alice::log_in(&sites[WEST], &alice.id).await;
+    alice.assert_downloads(&owed).await;
 }
 
 /// East has sent two files before west had a store, has lost the second one, and is being retired.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{ATTACHMENT_COPY_STALLED, DATA_CENTER_RETIRING};
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, ConversationId, MessageKey};
+use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, ViewHash};
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
 use tim_node_service::attachments::{SentFile, Standing, file_name};
 use tim_proto::border::v1::attachments_client::AttachmentsClient;
@@ -33,7 +33,7 @@ const GRACE_WITH_FILES: Duration = Duration::from_mins(10);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Tally {
     missing: u64,
-    /// Files whose message is not here.
+    /// Those of them whose message has yet to arrive.
     without_message: u64,
     /// The first file that cannot be copied, by the key of its message.
     stalled: Option<(Obstacle, MessageKey)>,
@@ -43,16 +43,10 @@ impl Tally {
     fn cause(&self, peer: &str, is_retiring: bool) -> Option<Report> {
         let missing = self.missing;
         let Some((obstacle, message)) = self.stalled else {
-            let observed = match (missing, self.without_message) {
-                (0, count @ 1..) => format!(
-                    "the retirement of {peer} waits for the messages of {count} attachments; if it owes nothing, \
-                     they have expired here, so stop it to finish"
-                ),
-                (_, count) => format!(
-                    "the retirement of {peer} waits for {} attachments",
-                    missing + count
-                ),
-            };
+            let mut observed = format!("the retirement of {peer} waits for {missing} attachments");
+            if self.without_message > 0 {
+                observed += &format!(", and for the messages of {} of them", self.without_message);
+            }
             return is_retiring.then(|| Report::new(&DATA_CENTER_RETIRING, observed));
         };
         let reason = match obstacle {
@@ -81,6 +75,8 @@ struct Comparisons<'a> {
     backoff: Duration,
     unreachable_since: Option<Instant>,
     is_retiring: bool,
+    /// The nodes of this data centre at the last tick.
+    view: Option<ViewHash>,
 }
 
 /// Never returns.
@@ -93,6 +89,7 @@ pub(super) async fn repeatedly(border: &Border, peer: Member) {
         backoff: TICK,
         unreachable_since: None,
         is_retiring: false,
+        view: None,
     };
     loop {
         Box::pin(comparisons.tick()).await;
@@ -105,6 +102,7 @@ fn decode(listed: ListedAttachment) -> Option<SentFile> {
         conversation: ConversationId(listed.conversation[..].try_into().ok()?),
         message: MessageKey(listed.message[..].try_into().ok()?),
         client_id: listed.client_id,
+        mid: Mid(listed.mid),
         sender: AccountId::new(listed.sender).ok()?,
     })
 }
@@ -126,6 +124,11 @@ impl Comparisons<'_> {
             (self.last, self.due, self.unreachable_since) = (Tally::default(), None, None);
             self.is_retiring = false;
             return self.report(None);
+        }
+        // A node that stops or restarts loses its queue of copies.
+        let view = Some(self.border.runtime.view.load().hash());
+        if view != self.view {
+            (self.view, self.due) = (view, None);
         }
         let is_retiring = data_centers.retirement(number) != Retirement::NotRequested;
         if is_retiring != self.is_retiring {
@@ -214,7 +217,10 @@ impl Comparisons<'_> {
                     .want_listed(file, Some(self.peer.number));
                 match standing.await.map_err(|error| error.to_string())? {
                     Standing::Held | Standing::Unneeded => {}
-                    Standing::NoMessage => tally.without_message += 1,
+                    Standing::NoMessage => {
+                        tally.missing += 1;
+                        tally.without_message += 1;
+                    }
                     Standing::Missing(obstacle) => {
                         tally.missing += 1;
                         tally.stalled = tally.stalled.or(obstacle.zip(Some(message)));
