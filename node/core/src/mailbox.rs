@@ -196,6 +196,8 @@ pub fn apply(
     }
     let mailbox = mailbox.as_mut().ok_or(Refusal::NotFound)?;
     match operation {
+        // The ID may have been used again since that deletion.
+        Operation::Merge(shipment) if shipment.mailbox.is_forgotten(context.today) => {}
         Operation::Merge(shipment) => mailbox.merge(shipment, effects),
         Operation::Delete => mailbox.delete(context.today, effects),
         Operation::Expire => mailbox.expire(context, effects),

@@ -189,6 +189,18 @@ fn deletion_wins_in_both_directions() {
 }
 
 #[test]
+fn expired_tombstone_spares_a_new_mailbox_with_its_id() {
+    let (mut east, mut west) = (Site::empty(1), Site::created(2, None));
+    west.apply(&Operation::Delete).unwrap();
+    east.context.today = DAY + TOMBSTONE_DAYS + 1;
+    let (key, last_day) = (WRITER, None);
+    east.apply(&Operation::Create { key, last_day }).unwrap();
+    east.put(None, None, b"a").unwrap();
+    west.ship_to(&mut east, 9);
+    assert_eq!((east.put(None, None, b"b"), east.rows.len()), (Ok(()), 2));
+}
+
+#[test]
 fn pages_are_bounded_by_entries_and_bytes() {
     assert_eq!(page_length([1; 100].into_iter()), PAGE_ENTRIES);
     assert_eq!(page_length([PAGE_BYTES / 2, PAGE_BYTES / 2, 1].into_iter()), 2);
