@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{
-    ConversationState, EntryKind, EventHeader, EventRecord, EventRef, MalformedEvent, Operation, Replicated,
-    RoomOperation, Submission, Write,
+    ConversationState, EntryKind, EventHeader, EventRecord, EventRef, MalformedEvent, Operation, Part,
+    Replicated, RoomOperation, Submission, Write,
 };
 use tim_core::id::{ContentHash, DeviceClass, MessageKey, Mid};
 
@@ -146,6 +146,25 @@ impl Class {
     }
 }
 
+/// Returns whether version 0.2.0 can decode a write. All clusters must refuse the same events, and the permissions cover only these.
+fn crosses_clusters(write: &Write) -> bool {
+    matches!(
+        write,
+        Write::Added(..)
+            | Write::Blocked(..)
+            | Write::Part(_, Part::None | Part::Applied | Part::Member)
+            | Write::Banned(..)
+            | Write::BlocksRoom(..)
+            | Write::Creation(_)
+            | Write::Leaders(_)
+            | Write::Profile(_)
+            | Write::Cancelled(_)
+            | Write::Closed(_)
+            | Write::HistoryHidden(_)
+            | Write::Muted(..)
+    )
+}
+
 impl Header {
     /// Returns the header and the body for a local operation that `decide` has allowed and that has not been stored.
     /// Only content and key material keep their body, so the text of a friend request does not leave the cluster.
@@ -257,8 +276,7 @@ impl Header {
             class == Class::Registers || self.writes.is_empty(),
             "unexpected writes",
         )?;
-        // Version 0.2.0 cannot decode them, and all clusters must refuse the same events.
-        require(!self.writes.iter().any(Write::needs_invitations), "unknown write")?;
+        require(self.writes.iter().all(crosses_clusters), "unknown write")?;
         require(
             class == Class::Content || self.client_id.is_none(),
             "unexpected client ID",

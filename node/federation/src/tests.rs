@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
-use tim_core::conversation::{EntryKind, EventRef, Operation, RoomOperation};
+use tim_core::conversation::{EntryKind, EventRef, MalformedEvent, Operation, Part, RoomOperation, Write};
 use tim_core::id::{ConversationId, DeviceClass, MessageKey, Mid};
 use tim_core::time::Moment;
 
@@ -115,6 +115,46 @@ fn largest_content_header_fits_300_bytes_and_is_bound_to_its_network() {
         verify("example", &[&bytes[..], &[0]].concat()),
         Err(Error::Encoding)
     );
+}
+
+#[test]
+fn writes_that_the_release_cannot_decode_are_refused() {
+    let (founder, other) = (Address([7; 32]), Address([8; 32]).account());
+    let suffix = [1; 5];
+    let verify = |write| {
+        let header = Header {
+            origin: ClusterId(key(1).public_key()),
+            sender: founder,
+            scope: Scope::Room(RoomName { founder, suffix }),
+            mid: Mid::MAX,
+            deps: Vec::new(),
+            operation: Operation::Room(RoomOperation::Modify),
+            kind: EntryKind::Unannounced,
+            target: None,
+            writes: vec![write],
+            sender_class: DeviceClass(1),
+            client_id: None,
+            body_hash: Header::hash_body(&[]),
+            record: None,
+        };
+        let transfer = Transfer {
+            header: header.sign(NETWORK, &key(1)),
+            body: Body::Present(Bytes::new()),
+        };
+        Rules::new(NETWORK, |_, _| true).verify(&transfer.encode()).err()
+    };
+    assert_eq!(verify(Write::Part(other.clone(), Part::Member)), None);
+    for write in [
+        Write::Part(other.clone(), Part::Invited),
+        Write::Announcement(true),
+        Write::LinkEpoch(1),
+        Write::Founder(other.clone()),
+        Write::Managers(vec![other.clone()]),
+        Write::Manager(other, true),
+    ] {
+        let refusal = Error::Malformed(MalformedEvent("unknown write"));
+        assert_eq!(verify(write.clone()), Some(refusal), "{write:?}");
+    }
 }
 
 #[test]

@@ -163,15 +163,6 @@ pub enum Write {
 }
 
 impl Write {
-    /// Returns whether it needs [`Feature::Invitations`](crate::feature::Feature::Invitations).
-    #[must_use]
-    pub fn needs_invitations(&self) -> bool {
-        matches!(
-            self,
-            Self::Part(_, Part::Invited) | Self::Announcement(_) | Self::LinkEpoch(_) | Self::Pins(_)
-        )
-    }
-
     /// Returns the room member whose register this is.
     #[must_use]
     pub fn member(&self) -> Option<&AccountId> {
