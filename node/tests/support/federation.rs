@@ -166,19 +166,26 @@ impl Federation {
         };
         let ids = |ids: &[ClusterId]| Vec::from_iter(ids.iter().map(ToString::to_string));
         let pair = |(cluster, root): &(ClusterId, ClusterId)| format!("{cluster}={root}");
+        // The released node rejects the key.
+        let root_keys = match settings.root_keys.is_empty() {
+            true => String::new(),
+            false => format!(
+                "root_keys = {:?}\n",
+                Vec::from_iter(settings.root_keys.iter().map(pair))
+            ),
+        };
         let border_port = match settings.uses_proxy {
             true => proxy.port(),
             false => cluster.nodes[0].border_port,
         };
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
-             root_keys = {:?}\nprivate_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
+             {root_keys}private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
              [federation.limits]\n{}\n",
             cluster.directory.path().join("federation.key"),
             Vec::from_iter(settings.bootstrap.iter().map(peer)),
             ids(&settings.allow),
             ids(&settings.deny),
-            Vec::from_iter(settings.root_keys.iter().map(pair)),
             settings.private_networks,
             border_port,
             cluster.client_url(0),

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
+mod released_peers;
+
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
 use crate::support::older_node::OlderNode;

@@ -1,0 +1,499 @@
+//! The last release as a federated peer and as a second data centre, before and after its upgrade.
+
+use super::{Build, NEWEST, replace, spawn, until_level, until_logged, until_status};
+use crate::support::administered::make_token;
+use crate::support::datacenters::{Deployment, EAST, NAMES, WEST};
+use crate::support::federation::users::{
+    Master, Owner, User, befriend, ciphertext, eventually, in_chat, join,
+};
+use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::messenger::{request, with_peer};
+use crate::support::people::{OPEN, to_room};
+use crate::support::raw::{Raw, auth, post};
+use crate::support::{TestCluster, http, loud_lines, replace_file};
+use std::time::Duration;
+use tim_core::feature::upgrade::SETTLE_MS;
+use tim_federation::{Ed25519Key, KeyFile};
+use tim_proto::federation::v1::HelloRequest;
+use tim_proto::federation::v1::records_client::RecordsClient;
+use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimRequest, event, hosting, op};
+use tim_wire::structs::operation::{NORMAL, REVOKE};
+use tim_wire::structs::{business, node_kind};
+use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
+use tokio::time::Instant;
+
+const RELEASED: u8 = 2;
+const ALICE: Master = Master(1);
+const CAROL: Master = Master(3);
+
+fn cluster() -> TestCluster {
+    TestCluster::prepare(1, &["d0"]).steady().with_attachments("")
+}
+
+async fn level(cluster: &TestCluster) -> serde_json::Value {
+    cluster.status(0).await["featureLevel"]["active"].take()
+}
+
+/// Waits until no cause is reported, and checks that no warning names the peer. On a busy machine it may seem unreachable.
+async fn assert_quiet(cluster: &TestCluster, peer: &str) {
+    until_status(cluster, 0, "without causes", |status| {
+        status["causes"] == serde_json::json!([])
+    })
+    .await;
+    let log = cluster.log(0);
+    let mut lines = loud_lines(&log);
+    lines.retain(|line| line.contains(peer) && !line.contains("unreachable"));
+    assert!(lines.is_empty(), "{lines:#?}");
+}
+
+/// Uploads a file, and adds it to a message.
+async fn attach(cluster: &TestCluster, client: &mut Raw, message: &mut TimMessage, content: &str) {
+    let reservation = TimRequest {
+        name: Some("file".to_owned()),
+        size: Some(content.len() as i64),
+        ..with_peer(op::UPLOAD, &message.to_tid.as_ref().unwrap().node)
+    };
+    let upload = client.call(reservation).await.attachment.unwrap();
+    let port = cluster.nodes[0].client_port;
+    let put = http::request(port, "PUT", &upload.path, content.as_bytes()).await;
+    assert_eq!(put.unwrap().0, 201);
+    let extend = message.extend.get_or_insert_default();
+    extend.insert(ATTACHMENT.to_owned(), upload.id);
+}
+
+async fn download(cluster: &TestCluster, client: &mut Raw, peer: &str, mid: i64) -> String {
+    let wanted = TimRequest {
+        mid: Some(mid),
+        ..with_peer(op::DOWNLOAD, peer)
+    };
+    let path = client.call(wanted).await.attachment.unwrap().path;
+    let (status, content) = http::get(cluster.nodes[0].client_port, &path).await.unwrap();
+    assert_eq!(status, 200);
+    content
+}
+
+async fn until_files(cluster: &TestCluster, count: usize) {
+    let what = format!("{count} complete files and no parts");
+    eventually(&what, async || cluster.attachment_counts() == (count, 0)).await;
+}
+
+/// Registers an account unless it exists, and logs in. Returns its ID too.
+async fn enter(cluster: &TestCluster, name: &str) -> (String, Raw) {
+    let port = cluster.nodes[0].client_port;
+    post(port, Command::Register, Encoding::Thrift, &auth(name, "secret")).await;
+    let mut client = Raw::connect(port).await;
+    (client.login(name, "secret").await.n.unwrap(), client)
+}
+
+async fn owner(net: &Federation, site: usize, name: &str) -> Owner {
+    let (id, client) = enter(&net[site], name).await;
+    client.close().await;
+    Owner::log_in(net, site, (name, &id)).await
+}
+
+/// Logs in as an account's address. Each stage logs in again, because a client that does not read is disconnected.
+async fn open(net: &Federation, site: usize, name: &str) -> User {
+    owner(net, site, name).await.open("phone").await
+}
+
+/// Sends one message each way, in a room or directly. Returns their `mid`s.
+async fn exchange(one: &mut User, other: &mut User, room: Option<&String>, text: &str) -> [i64; 2] {
+    let (question, answer) = (format!("{text} question"), format!("{text} answer"));
+    let first = one.send(room.unwrap_or(&other.id), &question).await;
+    other
+        .message_where(|message| ciphertext(message) == question)
+        .await;
+    let second = other.send(room.unwrap_or(&one.id), &answer).await;
+    one.message_where(|message| ciphertext(message) == answer).await;
+    [first, second]
+}
+
+async fn revoke(sender: &mut User, mid: i64, mut message: TimMessage) {
+    message.mid = Some(mid);
+    sender.client.send_struct(Command::Message, &message).await;
+    let ack = sender.client.ack(Command::RevokeMessage).await;
+    assert!(ack.ok, "{ack:?}");
+}
+
+/// `one` takes the lead in a direct chat, a receipt, a revocation, a room and a file. Returns the room and the file's `mid`.
+async fn converse(
+    (cluster, one): (&TestCluster, &mut User),
+    (other_cluster, other): (&TestCluster, &mut User),
+    text: &str,
+) -> (String, i64) {
+    let [question, answer] = exchange(one, other, None, text).await;
+    let read = TimRequest {
+        mid: Some(answer),
+        ..in_chat(op::READ, &other.id)
+    };
+    one.client.call(read).await;
+    let reader = Some(one.id.clone());
+    other
+        .client
+        .event_where(|seen| seen.kind == event::READ && seen.account == reader && seen.mid == Some(answer))
+        .await;
+    revoke(one, question, TimMessage::direct(&other.id, REVOKE)).await;
+    other
+        .message_where(|message| message.od_type == REVOKE && message.mid == Some(question))
+        .await;
+    let history = other.history(&one.id).await;
+    assert!(!history.contains(&format!("{text} question")), "{history:?}");
+
+    let room = one.create_room().await;
+    one.pull(&room, other).await;
+    exchange(one, other, Some(&room), &format!("{text} room")).await;
+
+    let mut message = one.encrypt(&other.id, "file key").await;
+    attach(cluster, &mut one.client, &mut message, text).await;
+    let file = one.submit(&message).await.unwrap();
+    other.message_where(|message| message.mid == Some(file)).await;
+    assert_eq!(
+        download(other_cluster, &mut other.client, &one.id, file).await,
+        text
+    );
+    (room, file)
+}
+
+/// The released founder's host refuses a former member's revocation, which must not stay owed.
+async fn revoke_after_leaving(member: &mut User, founder: &mut User, room: &str) {
+    let mid = member.send(room, "goodbye").await;
+    founder.message_where(|message| message.mid == Some(mid)).await;
+    let epoch = founder.epoch(room).await;
+    assert!(member.business(business::LEAVE_ROOM, room, None).await.ok);
+    eventually("the departure arrives", async || {
+        founder.epoch(room).await != epoch
+    })
+    .await;
+    revoke(member, mid, to_room(room, REVOKE, "")).await;
+}
+
+/// Returns whether beta admits a link with alpha's identity key alone.
+async fn admits_identity_key(net: &Federation) -> bool {
+    let Ok(link) = net.dial(net.seed(ALPHA), BETA).await else {
+        return false;
+    };
+    RecordsClient::new(link)
+        .hello(HelloRequest::default())
+        .await
+        .is_ok()
+}
+
+async fn rotate_alphas_key(net: &Federation) {
+    let path = net[ALPHA].directory.path().join("federation.key");
+    let file = KeyFile::parse(&std::fs::read_to_string(&path).unwrap()).unwrap();
+    let rotated = file.rotate(net.scheme(), &Ed25519Key::from_seed(&[1; 32]), &[2; 32], 1);
+    replace_file(&path, &rotated.unwrap());
+    net.until(ALPHA, "rotated", |status| status["rootKey"].is_string())
+        .await;
+}
+
+/// Adds a standby with this record version, and asks the first host to leave. Returns the account on the first host.
+async fn begin_move(
+    net: &Federation,
+    (name, master): (&str, Master),
+    [from, to]: [usize; 2],
+    version: u64,
+) -> Owner {
+    let mut new = owner(net, to, name).await;
+    let join = new.join_request(master, version, &[net.id(from), net.id(to)]);
+    new.client.call(join).await;
+    new.until_state(Some(hosting::ACTIVE)).await;
+    let mut old = owner(net, from, name).await;
+    let leave = TimRequest {
+        record: Some(master.record(version + 1, &[net.id(to)])),
+        ..request(op::LEAVE_NETWORK)
+    };
+    old.client.call(leave).await;
+    old
+}
+
+/// Carol has no files, so both of her moves complete.
+async fn move_there_and_back(net: &Federation) {
+    for (version, [from, to]) in [(2, [ALPHA, BETA]), (4, [BETA, ALPHA])] {
+        let mut old = begin_move(net, ("carol", CAROL), [from, to], version).await;
+        old.until_state(None).await;
+        let (mut carol, mut bob) = (open(net, to, "carol").await, open(net, BETA, "bob").await);
+        exchange(&mut carol, &mut bob, None, &format!("move {version}")).await;
+        let history = carol.history(&bob.id).await;
+        assert!(history.contains(&"rotated question".to_owned()), "{history:?}");
+        assert_eq!(history, bob.history(&carol.id).await);
+    }
+}
+
+/// Alpha runs the current build, and beta the release.
+async fn mixed_network() -> Federation {
+    let mut net = Federation::default();
+    for build in [Build::Current, Build::Released] {
+        let site = net.adopt(cluster());
+        // The proxy would end each TLS connection with the current code.
+        net.configure(site, |settings| settings.uses_proxy = false);
+        spawn(&mut net[site], 0, build);
+    }
+    net.run_all().await;
+    assert_eq!(level(&net[ALPHA]).await, NEWEST);
+    assert_eq!(level(&net[BETA]).await, RELEASED);
+    net
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_cluster_federates_before_and_after_its_upgrade() {
+    let mut net = mixed_network().await;
+    let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (_, mut carol) = join(&net, ALPHA, "carol", CAROL).await;
+    befriend(&mut alice, &mut bob).await;
+    befriend(&mut bob, &mut carol).await;
+    let (alpha, beta) = (&net[ALPHA], &net[BETA]);
+    let (room, file) = Box::pin(converse((alpha, &mut alice), (beta, &mut bob), "current")).await;
+    let (bobs_room, bobs_file) = Box::pin(converse((beta, &mut bob), (alpha, &mut alice), "released")).await;
+    revoke_after_leaving(&mut alice, &mut bob, &bobs_room).await;
+
+    rotate_alphas_key(&net).await;
+    exchange(&mut carol, &mut bob, None, "rotated").await;
+    assert!(admits_identity_key(&net).await);
+    Box::pin(move_there_and_back(&net)).await;
+
+    // A move with a file waits for the upgrade, and tells only its user.
+    let mut leaving = begin_move(&net, ("alice", ALICE), [ALPHA, BETA], 2).await;
+    eventually("the move names its obstacle", async || {
+        let obstacle = leaving.network().await.files_obstacle.unwrap_or_default();
+        obstacle.starts_with("TIM-P142") && obstacle.contains("too old")
+    })
+    .await;
+    net.nothing_owed().await;
+    assert_quiet(&net[ALPHA], &net.id(BETA).to_string()).await;
+    assert_eq!(leaving.network().await.state.as_deref(), Some(hosting::LEAVING));
+
+    replace(&mut net[BETA], 0, Build::Current).await;
+    until_level(&net[BETA], 0, NEWEST).await;
+    owner(&net, ALPHA, "alice").await.until_state(None).await;
+    until_files(&net[ALPHA], 0).await;
+    let (mut alice, mut bob) = (open(&net, BETA, "alice").await, open(&net, BETA, "bob").await);
+    let mut carol = open(&net, ALPHA, "carol").await;
+    exchange(&mut carol, &mut bob, None, "upgraded").await;
+    exchange(&mut alice, &mut bob, Some(&room), "upgraded room").await;
+    for (mid, content) in [(file, "current"), (bobs_file, "released")] {
+        assert_eq!(
+            download(&net[BETA], &mut alice.client, &bob.id, mid).await,
+            content
+        );
+    }
+    assert!(!admits_identity_key(&net).await);
+    net.nothing_owed().await;
+}
+
+/// A session in one data centre.
+struct Local {
+    id: String,
+    client: Raw,
+}
+
+impl Local {
+    async fn open(cluster: &TestCluster, name: &str) -> Self {
+        let (id, mut client) = enter(cluster, name).await;
+        client.offline().await;
+        Self { id, client }
+    }
+
+    /// Skips messages up to one of this type and text, and returns its `mid`.
+    async fn receive(&mut self, sent: &TimMessage) -> i64 {
+        loop {
+            let message = self.client.message().await;
+            if (message.od_type, &message.data_string) == (sent.od_type, &sent.data_string) {
+                return message.mid.unwrap();
+            }
+        }
+    }
+
+    /// Returns the `mid` once both have received the message.
+    async fn deliver(&mut self, other: &mut Self, message: &TimMessage) -> i64 {
+        self.client.send_struct(Command::Message, message).await;
+        let mid = self.receive(message).await;
+        assert_eq!(other.receive(message).await, mid);
+        mid
+    }
+
+    fn addressed(&self, text: &str) -> TimMessage {
+        TimMessage {
+            data_string: Some(text.to_owned()),
+            ..TimMessage::direct(&self.id, NORMAL)
+        }
+    }
+
+    async fn exchange(&mut self, other: &mut Self, text: &str) {
+        let question = other.addressed(&format!("{text} question"));
+        self.deliver(other, &question).await;
+        let answer = self.addressed(&format!("{text} answer"));
+        other.deliver(self, &answer).await;
+    }
+
+    async fn send_file(&mut self, cluster: &TestCluster, other: &mut Self, content: &str) -> i64 {
+        let mut message = other.addressed(content);
+        attach(cluster, &mut self.client, &mut message, content).await;
+        self.deliver(other, &message).await
+    }
+
+    async fn business(&mut self, rtype: i32, node: &str, other: Option<&str>) {
+        let request = TimReq {
+            rtype: Some(rtype),
+            node: Some(node.to_owned()),
+            node2: other.map(str::to_owned),
+            req_int: Some(OPEN),
+            ..TimReq::default()
+        };
+        self.client.send_struct(Command::Business, &request).await;
+    }
+
+    /// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new writes for both.
+    async fn share_room(&mut self, friend: &mut Self, topic: &str) {
+        self.business(business::NEW_ROOM, topic, None).await;
+        let room = loop {
+            let ack = self.client.ack(Command::Business).await;
+            if ack.t == Some(business::NEW_ROOM.into()) {
+                break ack.n.unwrap();
+            }
+        };
+        self.business(business::PULL_ROOM, &room, Some(&friend.id)).await;
+        friend.client.notice(business::PULL_ROOM).await;
+        let changed = TimRoomBean {
+            label: Some("label".to_owned()),
+            managers: Some(vec![friend.id.clone()]),
+            ..TimRoomBean::default()
+        };
+        let change = TimNodes {
+            ntype: node_kind::MODIFY_ROOM,
+            roommap: Some([(room.clone(), changed)].into()),
+            ..TimNodes::default()
+        };
+        self.client.send_struct(Command::Nodes, &change).await;
+        assert!(self.client.ack(Command::Nodes).await.ok);
+        self.deliver(friend, &to_room(&room, NORMAL, topic)).await;
+        let query = TimNodes {
+            ntype: node_kind::ROOM_INFO,
+            nodelist: Some(vec![room.clone()]),
+            ..TimNodes::default()
+        };
+        eventually("the friend sees the whole room", async || {
+            friend.client.send_struct(Command::Nodes, &query).await;
+            let frame = friend.client.frame(Command::Nodes).await;
+            let found = TimNodes::decode_payload(&frame.payload, friend.client.encoding).unwrap();
+            let seen = found.roommap.unwrap().remove(&room).unwrap();
+            (seen.topic.as_deref(), seen.label.as_deref()) == (Some(topic), Some("label"))
+                && seen.managers.unwrap_or_default().contains(&friend.id)
+        })
+        .await;
+    }
+}
+
+async fn until_login(cluster: &TestCluster, name: &str, password: &str) {
+    eventually(&format!("{name} logs in with {password}"), async || {
+        let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+        client.send_struct(Command::Auth, &auth(name, password)).await;
+        client.login_answer().await.ok
+    })
+    .await;
+}
+
+/// Each data centre creates an account, and the other one resets its password.
+async fn share_accounts(sites: &Deployment, token: &str) {
+    let bearer = format!("Bearer {token}");
+    for (name, here, there) in [("carol", EAST, WEST), ("dave", WEST, EAST)] {
+        let path = format!(
+            "/api/v1/accounts/{}/password",
+            sites[here].register(0, name).await
+        );
+        until_login(&sites[there], name, "secret").await;
+        let (port, headers) = (
+            sites[there].nodes[0].admin_port,
+            [("Authorization", bearer.as_str())],
+        );
+        let reset = http::request_with(port, ("PUT", &path), &headers, br#"{"password": "reset"}"#).await;
+        assert_eq!(reset.unwrap().0 / 100, 2);
+        until_login(&sites[here], name, "reset").await;
+    }
+}
+
+/// Returns two data centres on the release, and their admin token.
+async fn released_deployment() -> (Deployment, String) {
+    let (mut sites, (token, lines)) = (Deployment::default(), make_token("admin", "admin"));
+    for _ in [EAST, WEST] {
+        let mut site = cluster();
+        let file = site.directory.path().join("administrators.toml");
+        std::fs::write(&file, &lines).unwrap();
+        site.extra = format!("[admin]\ntokens_file = {file:?}\n");
+        sites.adopt(site);
+    }
+    for site in [EAST, WEST] {
+        spawn(&mut sites[site], 0, Build::Released);
+    }
+    sites.run_all().await;
+    (sites, token)
+}
+
+async fn open_both(sites: &Deployment) -> (Local, Local) {
+    (
+        Local::open(&sites[EAST], "alice").await,
+        Local::open(&sites[WEST], "bob").await,
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_data_center_replicates_and_keeps_the_level_down() {
+    let (mut sites, token) = released_deployment().await;
+    let (mut alice, mut bob) = open_both(&sites).await;
+    alice.client.add_friend(&bob.id).await;
+    bob.client.notice(business::ADD_ROSTER).await;
+    bob.client.add_friend(&alice.id).await;
+    alice.client.notice(business::FRIEND).await;
+    let early = alice.send_file(&sites[EAST], &mut bob, "released").await;
+
+    // With a resync, west becomes ready only after a whole sweep against the release.
+    sites[WEST].terminate(0).await;
+    sites.raise_resync(WEST);
+    spawn(&mut sites[WEST], 0, Build::Current);
+    sites.run_all().await;
+    until_logged(&sites[WEST], "the sweep is clean").await;
+    let raise_would_end = Instant::now() + Duration::from_millis(SETTLE_MS * 3 / 2);
+    let (mut alice, mut bob) = open_both(&sites).await;
+    let mixed = bob.send_file(&sites[WEST], &mut alice, "current").await;
+    assert_eq!(
+        download(&sites[WEST], &mut bob.client, &alice.id, early).await,
+        "released"
+    );
+    assert_eq!(
+        download(&sites[EAST], &mut alice.client, &bob.id, mixed).await,
+        "current"
+    );
+    Box::pin(alice.share_room(&mut bob, "east")).await;
+    Box::pin(bob.share_room(&mut alice, "west")).await;
+    Box::pin(share_accounts(&sites, &token)).await;
+    for round in 0.. {
+        alice.exchange(&mut bob, &format!("mixed {round}")).await;
+        if Instant::now() > raise_would_end {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    sites.in_sync().await;
+    assert_quiet(&sites[WEST], NAMES[EAST]).await;
+    for site in [EAST, WEST] {
+        assert_eq!(level(&sites[site]).await, RELEASED);
+        assert_eq!(sites[site].attachment_counts(), (1, 0));
+    }
+
+    replace(&mut sites[EAST], 0, Build::Current).await;
+    for site in [EAST, WEST] {
+        until_level(&sites[site], 0, NEWEST).await;
+        until_files(&sites[site], 2).await;
+    }
+    let (mut alice, mut bob) = open_both(&sites).await;
+    alice.exchange(&mut bob, "upgraded").await;
+    sites.kill(EAST);
+    assert_eq!(
+        download(&sites[WEST], &mut bob.client, &alice.id, early).await,
+        "released"
+    );
+}
