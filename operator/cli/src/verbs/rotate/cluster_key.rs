@@ -4,6 +4,7 @@ use crate::arguments::RotateArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
+use crate::status::observation::NodeObservation;
 use crate::target::{Target, find_cluster};
 use crate::terminal::Terminal;
 use std::fmt::Display;
@@ -28,16 +29,7 @@ pub(super) async fn in_cluster(
         return Err(refused(format!("{cluster} has no federation key"))
             .remedy("set spec.federation, and start the cluster once"));
     };
-    // Nodes of an earlier version cannot start with the new file.
-    let (nodes, feature) = (target.observe(&cluster).await?.nodes, Feature::ClusterKeyRotation);
-    let mut replies = nodes.iter().filter_map(|node| node.reply.as_ref());
-    if !replies.any(|reply| FeatureLevel::clamped(reply.protocol_version_min).enables(feature)) {
-        return Err(refused(format!(
-            "no node of {cluster} reports feature level {}",
-            feature.level()
-        ))
-        .remedy("start the cluster, finish its upgrade, and check tim status"));
-    }
+    check_feature_level(&cluster, &target.observe(&cluster).await?.nodes)?;
     let rotation = Rotation::prepare(
         terminal,
         (&old, &spec.network),
@@ -48,6 +40,24 @@ pub(super) async fn in_cluster(
         return Err(refused("the key has changed meanwhile").remedy("run this command again"));
     }
     Ok(rotation.report(terminal, &cluster))
+}
+
+/// Nodes of an earlier version cannot start with the new file.
+fn check_feature_level(cluster: &str, nodes: &[NodeObservation]) -> Outcome<()> {
+    let feature = Feature::ClusterKeyRotation;
+    let replies = nodes.iter().filter_map(|node| node.reply.as_ref());
+    match replies.map(|reply| reply.protocol_version_min).max() {
+        Some(level) if FeatureLevel::clamped(level).enables(feature) => Ok(()),
+        None if nodes.iter().any(|node| node.pod_ready) => {
+            let observed = format!("no node of {cluster} could be queried for its feature level");
+            Err(Failure::new(&command_line::NODES_NOT_QUERIED, observed)
+                .remedy("check that you may get pods/proxy, and run this command again"))
+        }
+        _ => {
+            let observed = format!("no node of {cluster} reports feature level {}", feature.level());
+            Err(refused(observed).remedy("start the cluster, finish its upgrade, and check tim status"))
+        }
+    }
 }
 
 /// Rotates the key in a file, which the administrator distributes.
@@ -160,4 +170,31 @@ fn refused(observed: impl Into<String>) -> Failure {
 
 fn unreadable(name: &str, error: impl Display) -> Failure {
     Failure::new(&configuration::UNREADABLE_FILE, format!("{name}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_proto::control::v1::StatusReply;
+
+    #[test]
+    fn ready_pods_that_cannot_be_queried_are_not_reported_as_an_old_cluster() {
+        for (pod_ready, level, expected) in [
+            (true, Some(3), Ok(())),
+            (true, Some(2), Err("TIM-L143")),
+            (false, None, Err("TIM-L143")),
+            (true, None, Err("TIM-L130")),
+        ] {
+            let node = NodeObservation {
+                pod_ready,
+                reply: level.map(|protocol_version_min| StatusReply {
+                    protocol_version_min,
+                    ..StatusReply::default()
+                }),
+                ..NodeObservation::default()
+            };
+            let checked = check_feature_level("chat", &[node]);
+            assert_eq!(checked.map_err(|failure| failure.code()), expected);
+        }
+    }
 }
