@@ -23,6 +23,7 @@ pub mod federation;
 pub mod http;
 mod in_process;
 pub mod load;
+pub mod mailboxes;
 pub mod messenger;
 mod network;
 pub mod nginx;
