@@ -5,6 +5,7 @@ use crate::action::Policy;
 use crate::generator::{self, STEPS};
 use crate::state::Model;
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::ops::Range;
 
 pub(crate) const CLUSTER_SEEDS: &[u64] = &[
@@ -31,19 +32,19 @@ fn cases(seed: u64, first_step: usize) -> BTreeSet<Case> {
 }
 
 /// If the seeds miss a case, proposes others, each of which covers most of what is left.
-fn require(
+pub(crate) fn require<Case: Ord + Clone + Debug>(
     seeds: &[u64],
     candidates: impl Iterator<Item = u64>,
-    first_step: usize,
+    cases: impl Fn(u64) -> BTreeSet<Case>,
     mut wanted: BTreeSet<Case>,
 ) {
     let missing = seeds
         .iter()
-        .fold(wanted.clone(), |left, seed| &left - &cases(*seed, first_step));
+        .fold(wanted.clone(), |left, seed| &left - &cases(*seed));
     if missing.is_empty() {
         return;
     }
-    let candidates = Vec::from_iter(candidates.map(|seed| (seed, cases(seed, first_step))));
+    let candidates = Vec::from_iter(candidates.map(|seed| (seed, cases(seed))));
     let mut proposed = Vec::new();
     while let Some((seed, cases)) = candidates
         .iter()
@@ -73,7 +74,12 @@ fn default_seeds_cover_every_action_both_ways() {
         SetManager Transfer Describe Holder Greet Post Repost Pipe AddMember AcceptFor Link HandOver Silence Set ReadMessages SearchFor \
         IssueBot RemoveBot LogOut ResetPassword DeleteMessage DeleteRoom DeleteAccount";
     let allowed = &wanted(actions, true) | &wanted("Abandon Forget Export", true);
-    require(CLUSTER_SEEDS, CANDIDATES, 1, &allowed | &wanted(actions, false));
+    require(
+        CLUSTER_SEEDS,
+        CANDIDATES,
+        |seed| cases(seed, 1),
+        &allowed | &wanted(actions, false),
+    );
 }
 
 /// The seeds have one policy, so that one deployment serves them.
@@ -84,7 +90,7 @@ fn linked_seeds_cover_what_is_replicated() {
     require(
         LINKED_SEEDS,
         CANDIDATES.skip(1).step_by(2),
-        1,
+        |seed| cases(seed, 1),
         wanted(actions, true),
     );
 }
@@ -95,7 +101,7 @@ fn cut_seeds_cover_what_is_merged() {
     require(
         CUT_SEEDS,
         CANDIDATES.skip(1).step_by(2),
-        STEPS / 2 + 1,
+        |seed| cases(seed, STEPS / 2 + 1),
         wanted(actions, true),
     );
 }

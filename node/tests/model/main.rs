@@ -20,6 +20,7 @@ mod frames;
 mod generator;
 mod hook;
 mod lists;
+mod mailboxes;
 mod partition;
 mod permissions;
 mod promises;
@@ -27,6 +28,7 @@ mod reads;
 mod regressions;
 mod rows;
 mod rules;
+mod shrink;
 mod signals;
 mod state;
 mod subject;
@@ -38,9 +40,6 @@ use checker::Violation;
 use coverage::{CLUSTER_SEEDS, CUT_SEEDS, LINKED_SEEDS};
 use std::ops::Range;
 use subject::{Subject, Topology};
-
-/// The most runs that one failure is shrunk with.
-const SHRINK_RUNS_MAX: usize = 80;
 
 /// How a history is run. Each run has new accounts and rooms.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,29 +74,6 @@ impl Runner {
             Mode::Federation => Box::pin(federation::run(&self.subject, history)).await,
             _ => Box::pin(checker::run(&self.subject, history)).await,
         }
-    }
-
-    /// Removes ever smaller runs of steps, as long as the same rule is violated.
-    async fn shrink(&self, mut history: Vec<Step>, mut violation: Violation) -> (Vec<Step>, Violation) {
-        let (mut length, mut end) = (history.len() / 2, history.len());
-        let runs =
-            std::env::var("TIM_TEST_MODEL_SHRINK_RUNS").map_or(SHRINK_RUNS_MAX, |runs| runs.parse().unwrap());
-        for _ in 0..runs {
-            if end == 0 {
-                (length, end) = (length / 2, history.len());
-            }
-            if length == 0 {
-                break;
-            }
-            let start = end.saturating_sub(length);
-            let shorter = [&history[..start], &history[end..]].concat();
-            match self.run(&shorter).await {
-                Err(again) if again.rule == violation.rule => (history, violation) = (shorter, again),
-                _ => {}
-            }
-            end = start;
-        }
-        (history, violation)
     }
 }
 
@@ -143,7 +119,8 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
         first.get_or_insert((seed, violation));
     }
     let (seed, violation) = first?;
-    let (history, Violation { rule, detail }) = runner.shrink(generate(seed), violation).await;
+    let run = async |history: &[Step]| runner.run(history).await;
+    let (history, Violation { rule, detail }) = shrink::shrink(generate(seed), violation, run).await;
     Some(format!(
         "seed {seed}, {policy:?}, shrunk: {rule}: {detail}\n{history:?}"
     ))
