@@ -7,17 +7,17 @@ mod operation;
 
 use crate::support::TestCluster;
 use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::mailboxes::{Random, code, mailbox_id, with};
 use crate::support::messenger::request;
 use crate::support::raw::{Raw, auth};
-use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_wire::extension::mailbox::{
-    ENTRY_BYTES_MAX, ID_LABEL, TimMailbox, TimMailboxInfo, TimMailboxRequest, proof_message,
+    ENTRY_BYTES_MAX, TimMailbox, TimMailboxInfo, TimMailboxRequest, proof_message,
 };
-use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding};
 use tokio::time::Instant;
 use voprf::{EvaluationElement, Group as _, Proof, Ristretto255, VoprfClient};
@@ -28,29 +28,6 @@ const WRITER: u8 = 200;
 const GUEST: u8 = 201;
 const RIVAL: u8 = 202;
 
-struct Random;
-
-impl rand_voprf::CryptoRng for Random {}
-
-impl rand_voprf::RngCore for Random {
-    fn next_u32(&mut self) -> u32 {
-        rand::random()
-    }
-
-    fn next_u64(&mut self) -> u64 {
-        rand::random()
-    }
-
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
-        rand::fill(bytes);
-    }
-
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), rand_voprf::Error> {
-        self.fill_bytes(bytes);
-        Ok(())
-    }
-}
-
 fn key(seed: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
 }
@@ -60,18 +37,7 @@ fn public(seed: u8) -> Bytes {
 }
 
 fn id(mailbox: u8) -> Bytes {
-    Bytes::copy_from_slice(digest(&SHA256, &[ID_LABEL, &public(mailbox)].concat()).as_ref())
-}
-
-fn code(response: &TimResponse) -> i32 {
-    response.error.as_ref().map_or(0, |error| error.code.unwrap())
-}
-
-fn with(op: &str, fields: TimMailboxRequest) -> TimRequest {
-    TimRequest {
-        mailbox: Some(fields),
-        ..request(op)
-    }
+    mailbox_id(&public(mailbox))
 }
 
 /// Returns the fields that create a mailbox, or the error's code.
