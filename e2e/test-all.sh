@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
 #   e2e/test-all.sh              lints and tests, with real databases, a real browser and a real Kubernetes
-#   e2e/test-all.sh --full       also the tests named full_*, MySQL, a rolling upgrade, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, API docs, long simulations, fuzzing and release builds
 #   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql upgrade docs simulation fuzz release
 #
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
@@ -178,7 +178,7 @@ mysql_tier() {
 upgrade_tier() {
     [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the released node" e2e/build-released-node || return
     TIM_TEST_RELEASED_NODE=${TIM_TEST_RELEASED_NODE:-$(e2e/build-released-node)} \
-        step "rolling upgrade" nextest --profile upgrade
+        step "with the last release" nextest --profile upgrade
 }
 
 docs_tier() {
