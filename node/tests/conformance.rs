@@ -2,8 +2,9 @@
 //! SQLite, PostgreSQL and MariaDB.
 //!
 //! ```text
-//! cargo test -p tim-node --test conformance -- --skip ::full_   # the default matrix
-//! cargo test -p tim-node --test conformance -- sqlite-3 10.5    # what contains these words
+//! cargo test --test conformance                                  # SQLite
+//! cargo test --test conformance -- --ignored --skip ::full_      # PostgreSQL and MariaDB
+//! cargo test --test conformance -- --include-ignored sqlite-3    # filter by name
 //! ```
 //!
 //! What needs a configuration of its own is among the scenarios: that who sends no ping is out (8.4) in `sessions.rs`, that friends are not
@@ -59,19 +60,21 @@ fn main() -> ExitCode {
         for (encoding, encoding_name) in ENCODINGS {
             let is_default = DEFAULT_MATRIX.contains(&(deployment.title, encoding_name));
             let prefix = if is_default { "" } else { "full_" };
+            let is_ignored = !is_default || deployment.needs_server();
             for statement in statements::all() {
                 let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
                 let name = format!(
                     "{}::{prefix}{encoding_name} {} {}",
                     deployment.title, statement.section, statement.says
                 );
-                trials.push(Trial::test(name, move || {
+                let trial = Trial::test(name, move || {
                     runtime.block_on(async {
                         let stage = Stage::new(deployment.running().await, encoding);
                         (statement.check)(&stage).await;
                     });
                     Ok(())
-                }));
+                });
+                trials.push(trial.with_ignored_flag(is_ignored));
             }
         }
     }

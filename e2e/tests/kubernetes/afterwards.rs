@@ -28,6 +28,7 @@ const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
 ];
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
@@ -148,6 +149,7 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());

@@ -94,6 +94,7 @@ const SEARCHES: [(&str, &str); 10] = [
 const WITHOUT_INDEX: &str = "m.timestamp_ns <=";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_no_statement_of_the_hot_path_reads_a_whole_table() {
     let mut offenders = Vec::new();
     for (engine, title) in [

@@ -148,6 +148,7 @@ async fn federated_clusters_converge() {
 
 /// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_ten_thousand_histories() {
     let Range { start, end } = chosen_seeds().unwrap_or(100..10_100);
     for batch in start / 100..end.div_ceil(100) {

@@ -11,7 +11,7 @@ mod support;
 /// The single-node variant exercises a subset of the same code.
 macro_rules! on_one_node_and_on_three {
     ($($test:ident),+ $(,)?) => {
-        mod full_one_node { $(#[tokio::test(start_paused = true)]
+        mod full_one_node { $(#[tokio::test(start_paused = true)] #[ignore = "slow"]
             async fn $test() { super::$test(1).await; })+ }
         mod three_nodes { $(#[tokio::test(start_paused = true)]
             async fn $test() { super::$test(3).await; })+ }
@@ -31,6 +31,7 @@ macro_rules! on_redis {
             on_redis!(@embedded $test $($nodes)?);
 
             #[test]
+            #[ignore = "needs Redis"]
             fn $name() {
                 let runtime = tokio::runtime::Runtime::new().unwrap();
                 crate::support::redis::select(|| runtime.block_on(super::$test($($nodes)?)));

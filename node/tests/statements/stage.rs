@@ -61,6 +61,11 @@ impl Deployment {
         })
     }
 
+    /// Whether its databases are on a server.
+    pub fn needs_server(&self) -> bool {
+        self.server.is_some()
+    }
+
     /// The cluster, once it serves.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {

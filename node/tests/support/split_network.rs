@@ -54,7 +54,12 @@ impl SplitNetwork {
             .args(["--map-root-user", "--mount", "--net", "--pid", "--kill-child"])
             .args(["sh", "-ec", SETUP, "sh"])
             .arg(std::env::current_exe().unwrap())
-            .args(["--exact", &format!("{module}::{name}"), "--nocapture"])
+            .args([
+                "--exact",
+                &format!("{module}::{name}"),
+                "--include-ignored",
+                "--nocapture",
+            ])
             .env(INSIDE, "1")
             .output()
             .expect("run unshare, from util-linux");

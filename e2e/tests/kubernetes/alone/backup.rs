@@ -38,6 +38,7 @@ const AUTHOR: usize = 2 * PAIRS;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Result<()> {
     let seaweed = Seaweed::start()?;
     let proxy = Proxy::start(seaweed.port())?;

@@ -8,6 +8,7 @@ use tim_e2e::kubernetes::command::kubectl;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<()> {
     Sandbox::run("drain", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;

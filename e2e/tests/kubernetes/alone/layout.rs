@@ -24,6 +24,7 @@ const FOUR: &[&str] = &["d0", "d2", "d1", "d3"];
 const FIRST_STEP: &str = "chat-layout-1";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_layout_goes_from_one_to_four_partitions_and_back_without_loss() -> anyhow::Result<()> {
     Sandbox::run("layout", async |sandbox| {
         sandbox.apply_file("examples/postgresql.yaml").await?;

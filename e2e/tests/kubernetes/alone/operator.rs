@@ -47,6 +47,7 @@ pub(super) async fn kill_operator(client: &kube::Client) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_an_operator_killed_at_random_points_reaches_the_spec() -> anyhow::Result<()> {
     let seed = seed();
     let mut random = StdRng::seed_from_u64(seed);

@@ -13,6 +13,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_all;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_cluster_survives_every_move_of_the_operator() -> anyhow::Result<()> {
     Sandbox::run("reinstall", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"replicas": 0})).await?;

@@ -11,6 +11,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_killed_canary_stops_an_update_and_nodes_are_replaced() -> anyhow::Result<()> {
     Sandbox::run("replace", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;

@@ -48,6 +48,7 @@ async fn scale_first_installation(replicas: u8) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_two_installations_work_beside_each_other_in_their_own_namespaces() -> anyhow::Result<()> {
     Sandbox::run("beside-one", async |one| {
         let two = Sandbox::create(one.surroundings.clone(), "beside-two").await?;

@@ -7,6 +7,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_hpa_example_scales_the_cluster_and_requests_its_metric() -> anyhow::Result<()> {
     Sandbox::run("hpa", async |sandbox| {
         let cluster = Cluster::apply_examples(sandbox).await?;

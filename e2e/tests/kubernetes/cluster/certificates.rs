@@ -61,6 +61,7 @@ async fn rotate_storage_key(sandbox: &Sandbox) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_clients_believe_a_certificate_whose_secret_comes_late_and_is_renewed() -> anyhow::Result<()> {
     Sandbox::run("certificate", async |sandbox| {
         let listener =

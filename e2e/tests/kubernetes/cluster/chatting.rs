@@ -36,6 +36,7 @@ async fn end(what: &str, mut chat: Chat) -> anyhow::Result<Tally> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_people_on_different_nodes_chat_in_order() -> anyhow::Result<()> {
     Sandbox::run("chat", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -85,6 +86,7 @@ async fn nothing_is_lost_while_the_cluster_grows_to_five_and_shrinks_to_two() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_nothing_is_lost_while_a_database_is_split() -> anyhow::Result<()> {
     Sandbox::run("split", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -182,6 +184,7 @@ fn is_restarted(pod: &Pod) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_nothing_is_lost_when_a_node_stands_still_and_wakes() -> anyhow::Result<()> {
     Sandbox::run("stop", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;

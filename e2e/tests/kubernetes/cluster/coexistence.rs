@@ -23,6 +23,7 @@ pub(super) async fn objects(sandbox: &Sandbox, cluster: &Cluster, kinds: &str) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::Result<()> {
     Sandbox::run("restore", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"replicas": 0})).await?;
@@ -82,6 +83,7 @@ fn ensure_protected(object: &impl kube::Resource) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_node_knows_its_zone_and_follows_rollout_restart() -> anyhow::Result<()> {
     Sandbox::run("habits", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"drain": {"settleSeconds": 0}})).await?;

@@ -19,6 +19,7 @@ async fn apply_secret(sandbox: &Sandbox, options: &[&str]) -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_an_existing_cluster_gains_data_centres_and_chat_crosses_them() -> anyhow::Result<()> {
     Sandbox::run("datacenters", async |sandbox| {
         let [east, west, north] = ["east", "west", "north"].map(|name| Cluster::of(sandbox, name));

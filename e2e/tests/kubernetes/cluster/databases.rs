@@ -57,6 +57,7 @@ async fn set_dsn(sandbox: &Sandbox, secret: &str, dsn: &str) -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()> {
     Sandbox::run("secret", async |sandbox| {
         sandbox.apply_file("examples/chat.yaml").await?;
@@ -83,6 +84,7 @@ async fn full_a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> anyhow::Result<()> {
     Sandbox::run("dsn", async |sandbox| {
         postgresql(sandbox).await?;
@@ -126,6 +128,7 @@ async fn full_a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow::Result<()> {
     Sandbox::run("foreign", async |sandbox| {
         let first = Cluster::of_the_examples(sandbox).await?;
@@ -168,6 +171,7 @@ async fn full_a_database_of_another_cluster_is_refused_and_left_as_it_is() -> an
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Result<()> {
     Sandbox::run("away", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -229,6 +233,7 @@ async fn full_a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_sqlite_in_a_secret_with_three_replicas_is_refused_by_a_condition() -> anyhow::Result<()> {
     Sandbox::run("sqlite", async |sandbox| {
         for database in ["d0", "d1"] {

@@ -66,6 +66,7 @@ async fn objects_at_rest(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_deletion_leaves_the_volume_and_the_storage_key() -> anyhow::Result<()> {
     Sandbox::run("retain", async |sandbox| {
         let left = left_by(sandbox, "Retain").await?;
@@ -80,6 +81,7 @@ async fn full_deletion_leaves_the_volume_and_the_storage_key() -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_deletion_leaves_nothing_where_the_spec_retains_nothing() -> anyhow::Result<()> {
     Sandbox::run("delete", async |sandbox| {
         let left = left_by(sandbox, "Delete").await?;

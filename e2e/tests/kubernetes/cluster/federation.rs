@@ -84,6 +84,7 @@ async fn identity(cluster: &Cluster) -> anyhow::Result<FederationStatus> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_federated_clusters_find_each_other_and_deny_applies_without_a_restart() -> anyhow::Result<()> {
     Sandbox::run("federation", async |sandbox| {
         let [alpha, beta, gamma] = ["alpha", "beta", "gamma"].map(|name| Cluster::of(sandbox, name));
@@ -228,6 +229,7 @@ async fn join_without_node_0(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_federation_survives_a_key_rotation_and_the_loss_of_node_0() -> anyhow::Result<()> {
     Box::pin(Sandbox::run("federation-key", async |sandbox| {
         sandbox.apply_file("examples/postgresql.yaml").await?;

@@ -13,6 +13,7 @@ use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, command};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow::Result<()> {
     Sandbox::run("ready", async |sandbox| {
         let begin = Instant::now();
@@ -93,6 +94,7 @@ async fn the_token_of_the_secret_lets_an_administrator_in(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_replicas()
 -> anyhow::Result<()> {
     Sandbox::run("minimal", async |sandbox| {
@@ -133,6 +135,7 @@ async fn full_the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
     Sandbox::run("scale", async |sandbox| {
         sandbox.apply_file("examples/01-minimal.yaml").await?;
@@ -171,6 +174,7 @@ async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_two_clusters_of_one_name_in_two_namespaces_are_independent() -> anyhow::Result<()> {
     Sandbox::run("twin-one", async |one| {
         let two = Sandbox::create(one.surroundings.clone(), "twin-two").await?;
@@ -213,6 +217,7 @@ async fn sandbox_delete_cluster(sandbox: &Sandbox) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> anyhow::Result<()> {
     Sandbox::run("image", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -250,6 +255,7 @@ async fn full_a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow::Result<()> {
     Sandbox::run("config", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -311,6 +317,7 @@ pub(super) async fn uids(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> anyhow::Result<()> {
     Sandbox::run("volumes", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {retain: {whenScaled: Delete}}\n";
@@ -327,6 +334,7 @@ async fn full_volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_more_storage_in_the_spec_asks_for_larger_volumes() -> anyhow::Result<()> {
     Sandbox::run("grow-volume", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {size: 1Gi}\n";

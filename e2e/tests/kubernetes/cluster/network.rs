@@ -49,6 +49,7 @@ fn stranger(namespace: &str, label: (&str, &str)) -> End {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_only_those_whom_the_spec_names_may_reach_the_nodes() -> anyhow::Result<()> {
     Sandbox::run("policy", async |sandbox| {
         let cluster = Cluster::of(sandbox, "minimal");

@@ -42,6 +42,7 @@ async fn change(cluster: &Cluster, spec: Value) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_cluster_fits_into_a_platform() -> anyhow::Result<()> {
     Sandbox::run("platform", async |sandbox| {
         let service = json!({"type": "NodePort", "externalTrafficPolicy": "Local"});

@@ -15,6 +15,7 @@ const QUIET: Duration = Duration::from_secs(60);
 const READS_MAX: usize = 25;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
     Sandbox::run("quiet", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -61,6 +62,7 @@ async fn full_a_settled_operator_writes_nothing_in_a_minute_while_people_chat() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Result<()> {
     Sandbox::run("leader", async |sandbox| {
         let cluster = Cluster::apply(sandbox, serde_json::json!({"replicas": 0})).await?;

@@ -31,6 +31,7 @@ async fn until_status(sandbox: &Sandbox, wanted: impl Fn(&Value) -> bool) -> any
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_lost_quorum_is_recovered_by_one_command() -> anyhow::Result<()> {
     Sandbox::run("recover", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;

@@ -8,6 +8,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyhow::Result<()> {
     Sandbox::run("expansion", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"drain": {"settleSeconds": 0}})).await?;
@@ -42,6 +43,7 @@ async fn full_a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_refused_pods_and_failing_init_containers_are_reported() -> anyhow::Result<()> {
     Sandbox::run("quota", async |sandbox| {
         sandbox
@@ -75,6 +77,7 @@ async fn full_refused_pods_and_failing_init_containers_are_reported() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_recreated_stateful_set_keeps_the_default_image() -> anyhow::Result<()> {
     const OLD_IMAGE: &str = "localhost/tim-node:old";
     Sandbox::run("pinned", async |sandbox| {

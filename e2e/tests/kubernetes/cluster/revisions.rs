@@ -12,6 +12,7 @@ async fn configure(sandbox: &Sandbox, toml: &str) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn full_a_killed_node_restarts_with_the_configuration_of_its_revision() -> anyhow::Result<()> {
     Sandbox::run("revisions", async |sandbox| {
         configure(sandbox, "storage.connections_max = 4").await?;

@@ -36,11 +36,13 @@ async fn the_steps_lead_to_the_schema_of_today_on_sqlite() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn the_steps_lead_to_the_schema_of_today_on_postgresql() {
     on_server(Kind::Postgres).await;
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn the_steps_lead_to_the_schema_of_today_on_mariadb() {
     on_server(Kind::MariaDb).await;
 }

@@ -61,16 +61,19 @@ const CONTEXT: Context = Context {
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_sqlite_reads_no_whole_table() {
     Box::pin(check(Engine::Sqlite)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_postgres_reads_no_whole_table() {
     Box::pin(check(Engine::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_mariadb_reads_no_whole_table() {
     Box::pin(check(Engine::MariaDb)).await;
 }

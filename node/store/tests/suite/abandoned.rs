@@ -107,12 +107,14 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn commits_that_wait_for_a_standby_keep_their_connections_and_are_named() {
     let server = Server::start(Kind::Postgres).unwrap();
     within_limit(Box::pin(missing_standby(&server, server.port(), &POSTGRES))).await;
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_commits_wait_for_a_standby_behind_a_pooler() {
     let server = Server::start(Kind::Postgres).unwrap();
     let pooler = PgBouncer::start(server.port(), "pool_mode = transaction").unwrap();
@@ -120,6 +122,7 @@ async fn full_commits_wait_for_a_standby_behind_a_pooler() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_commits_wait_for_a_semi_synchronous_replica() {
     let mut server = Server::start(Kind::MariaDb).unwrap();
     let plugin = is_mysql().then_some("--plugin-load-add=semisync_master.so");

@@ -374,6 +374,7 @@ async fn an_erased_message_leaves_its_place_and_nothing_else(engine: Engine) {
 
 /// PostgreSQL keeps plans that it made when the tables were empty; ours must be right for full ones from the start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn postgres_reads_no_table_and_no_conversation_whole() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let database = fresh.node().await;

@@ -199,6 +199,7 @@ async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn sqlite_is_restored_to_postgres() {
     within_limit(cluster_in_a_repartition_is_restored(
         Engine::Sqlite,
@@ -208,6 +209,7 @@ async fn sqlite_is_restored_to_postgres() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_postgres_is_restored_to_mariadb() {
     within_limit(cluster_in_a_repartition_is_restored(
         Engine::Postgres,
@@ -217,6 +219,7 @@ async fn full_postgres_is_restored_to_mariadb() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_mariadb_is_restored_to_sqlite() {
     within_limit(cluster_in_a_repartition_is_restored(
         Engine::MariaDb,
@@ -228,7 +231,9 @@ async fn full_mariadb_is_restored_to_sqlite() {
 on_every_engine!(
     snapshot_waits_for_writes_in_progress_and_ignores_later_ones,
     unfinished_restore_is_never_served_and_can_be_taken_over,
+    #[ignore = "slow"]
     full_snapshot_holds_a_prefix_of_ordered_writes,
+    #[ignore = "slow"]
     full_snapshot_outlasts_the_idle_timeout_of_the_pool,
 );
 
@@ -301,6 +306,7 @@ async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_backup_and_restore_work_through_pgbouncer() {
     within_limit(async {
         let mut source = Databases::new(Engine::Postgres, 2).await;

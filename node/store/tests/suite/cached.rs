@@ -25,6 +25,7 @@ fn advance(pair: &Pair, from: u64, to: u64) -> [CursorAdvance; 1] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn message_and_cursor_read_only_the_fence_and_use_indexes_on_new_tables() {
     let (_fresh, database, pair) = friends().await;
     database.advance_cursors(&advance(&pair, 0, 1)).await.unwrap();
@@ -53,6 +54,7 @@ async fn message_and_cursor_read_only_the_fence_and_use_indexes_on_new_tables() 
 
 /// A failover that loses commits lets another home reach the cached version with another state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn row_that_differs_at_the_cached_version_decides() {
     let (fresh, database, pair) = friends().await;
     let send = async |version, change: &str| {
@@ -80,6 +82,7 @@ async fn row_that_differs_at_the_cached_version_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn fence_of_another_epoch_stops_both() {
     let (fresh, database, pair) = friends().await;
     database.advance_cursors(&advance(&pair, 0, 1)).await.unwrap();

@@ -248,6 +248,7 @@ async fn batch_that_stores_nothing_is_an_error(engine: Engine) {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn failed_migration_names_the_missing_privilege() {
     let fresh = Fresh::new(Engine::Postgres).await;
     fresh.sql("REVOKE CREATE ON SCHEMA public FROM PUBLIC").await;
@@ -257,6 +258,7 @@ async fn failed_migration_names_the_missing_privilege() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn postgres_parameters_reach_the_session() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let dsn = format!(
@@ -270,6 +272,7 @@ async fn postgres_parameters_reach_the_session() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn servers_that_only_speak_the_protocol_are_refused_by_name() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let dsn = format!("{}?options=-c+search_path%3Dpublic,pg_catalog", fresh.dsn);
@@ -297,6 +300,7 @@ async fn servers_that_only_speak_the_protocol_are_refused_by_name() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn host_list_of_a_single_primary_mysql_server_is_accepted() {
     let fresh = Fresh::new(Engine::MariaDb).await;
     let host = format!("127.0.0.1:{}", fresh.port());
@@ -306,6 +310,7 @@ async fn host_list_of_a_single_primary_mysql_server_is_accepted() {
 
 /// Uses a server of its own, because the lock covers all databases.
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_migration_waits_for_the_lock_of_a_released_node_and_always_releases_it() {
     let server = Server::start(Kind::MariaDb).unwrap();
     let name = server.create_database().unwrap();
@@ -343,6 +348,7 @@ async fn full_migration_waits_for_the_lock_of_a_released_node_and_always_release
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
     let fresh = Fresh::new(Engine::MariaDb).await;
     let proxy = Proxy::start(fresh.port()).unwrap();
@@ -357,6 +363,7 @@ async fn full_idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn full_tidb_is_refused_by_name() {
     // MySQL cannot be given another version text.
     if crate::database::is_mysql() {

@@ -155,11 +155,13 @@ async fn the_server_is_killed(kind: Kind) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn postgres_is_killed_in_the_middle_of_it() {
     the_server_is_killed(Kind::Postgres).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn mariadb_is_killed_in_the_middle_of_it() {
     the_server_is_killed(Kind::MariaDb).await;
 }
@@ -235,6 +237,7 @@ impl Writer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn a_process_that_writes_to_postgres_is_killed() {
     writer_is_killed(crate::support::Fresh::new(crate::support::Engine::Postgres).await).await;
 }
@@ -316,11 +319,13 @@ async fn a_stopped_node_blocks_nobody_for_long(engine: crate::support::Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn a_stopped_node_blocks_nobody_for_long_on_postgres() {
     a_stopped_node_blocks_nobody_for_long(crate::support::Engine::Postgres).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn a_stopped_node_blocks_nobody_for_long_on_mariadb() {
     a_stopped_node_blocks_nobody_for_long(crate::support::Engine::MariaDb).await;
 }

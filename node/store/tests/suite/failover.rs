@@ -110,6 +110,7 @@ async fn server_that_becomes_read_only_is_left(engine: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn host_list_and_pooler_follow_a_promotion() {
     let mut primary = Server::start(Kind::Postgres).unwrap();
     let name = primary.create_database().unwrap();

@@ -51,6 +51,7 @@ async fn a_file_in_a_folder_that_is_missing_is_unreachable() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn a_database_that_does_not_exist_is_refused_access() {
     for engine in [Engine::Postgres, Engine::MariaDb] {
         let fresh = Fresh::new(engine).await;
@@ -62,6 +63,7 @@ async fn a_database_that_does_not_exist_is_refused_access() {
 
 /// The server ends a connection that idles in a transaction, and whoever takes it from the pool just then fails.
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn who_gives_up_at_any_step_leaves_no_transaction_open() {
     const OPEN: &str = "SELECT pid::bigint FROM pg_stat_activity \
         WHERE datname = current_database() AND state = 'idle in transaction'";
@@ -132,6 +134,7 @@ async fn a_user_without_rights_changes_nothing_and_it_heals(engine: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn a_server_that_does_not_answer_is_a_timeout_and_heals() {
     let server = tokio::task::spawn_blocking(|| Server::start(Kind::MariaDb).unwrap())
         .await

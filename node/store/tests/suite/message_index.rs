@@ -18,6 +18,7 @@ async fn has_indexes(fresh: &Fresh, expected: &str) -> bool {
 
 /// Nodes below level 3 search by message key without the index's condition.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn index_is_replaced_only_at_level_3() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let pair = Pair::new("alice", "bob");
@@ -37,6 +38,7 @@ async fn index_is_replaced_only_at_level_3() {
 
 /// PostgreSQL prefers to read the whole of a partial index that is empty, and keeps that plan when the index grows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn retries_are_found_by_index_with_plans_of_an_empty_table() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));

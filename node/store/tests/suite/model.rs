@@ -472,6 +472,7 @@ fn fixed_histories() -> impl Iterator<Item = Vec<Round>> {
 }
 
 #[test]
+#[ignore = "needs a database server"]
 fn commits_from_the_cache_decide_as_the_model_does() {
     let run = |rounds: Vec<Round>| block_on(compare(Engine::Postgres, &rounds, None)).unwrap();
     let cached: u64 = fixed_histories().map(run).sum();
@@ -486,21 +487,25 @@ fn assert_found(bug: PlantedBug) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_commit_without_version_check_is_found() {
     assert_found(PlantedBug::SkipCondition("t.version = k.version"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_commit_without_fence_check_is_found() {
     assert_found(PlantedBug::SkipCommitFence);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_cursor_update_without_condition_is_found() {
     assert_found(PlantedBug::SkipCondition("t.position = k.expected"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_cursor_update_without_fence_check_is_found() {
     assert_found(PlantedBug::SkipCursorFence);
 }

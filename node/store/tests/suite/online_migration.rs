@@ -269,6 +269,7 @@ async fn index_build_of_a_crashed_runner_is_taken_over(engine: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn migrations_and_their_lock_timeout_work_through_transaction_pooling() {
     let (first, second) = (
         Fresh::new(Engine::Postgres).await,
@@ -288,6 +289,7 @@ async fn migrations_and_their_lock_timeout_work_through_transaction_pooling() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn index_build_outlasts_the_pools_statement_and_lock_timeouts() {
     let fresh = Fresh::new(Engine::Postgres).await;
     fresh.node().await;
@@ -334,6 +336,7 @@ async fn step_waits_for_its_feature_level() {
 
 /// Prints the durations; run it with `--nocapture`. `TIM_TEST_MIGRATION_ROWS` overrides the number of rows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_ten_million_rows_are_migrated_while_chat_continues() {
     let rows =
         std::env::var("TIM_TEST_MIGRATION_ROWS").map_or(10_000_000, |rows| rows.parse::<u64>().unwrap());

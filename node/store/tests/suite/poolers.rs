@@ -61,6 +61,7 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn session_pooling_works_with_the_defaults() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let pooler = PgBouncer::start(fresh.port(), "").unwrap();
@@ -68,6 +69,7 @@ async fn session_pooling_works_with_the_defaults() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn transaction_pooling_works_and_leaves_no_session_state() {
     let fresh = Fresh::new(Engine::Postgres).await;
     // With one server connection, the check below sees the session that everything else has used.
@@ -87,6 +89,7 @@ async fn transaction_pooling_works_and_leaves_no_session_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn statement_pooling_is_refused_with_the_reason() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let pooler = PgBouncer::start(fresh.port(), "pool_mode = statement").unwrap();
@@ -98,6 +101,7 @@ async fn statement_pooling_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
+#[ignore = "needs a database server"]
 async fn direct_connection_keeps_prepared_statements_unless_the_dsn_forbids_it() {
     let fresh = Fresh::new(Engine::Postgres).await;
     for (parameters, kept) in [

@@ -37,19 +37,22 @@ use fixture::*;
 pub(crate) use fixture::{HALF, Split, check_filled, fill, pairs};
 
 macro_rules! between {
-    ($($name:ident: $source:ident -> $target:ident),+ $(,)?) => {$(
+    ($($(#[$attribute:meta])* $name:ident: $source:ident -> $target:ident),+ $(,)?) => {$(
         mod $name {
             use super::*;
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            $(#[$attribute])*
             async fn a_quiet_range_moves_whole() {
                 within_limit(a_quiet_range_moves(Engine::$source, Engine::$target)).await;
             }
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            $(#[$attribute])*
             async fn a_range_moves_under_load() {
                 let split = Split::new(Engine::$source, Engine::$target).await;
                 within_limit(a_range_moves_while_people_write(split)).await;
             }
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            $(#[$attribute])*
             async fn steps_are_idempotent_and_bound_to_their_term() {
                 within_limit(every_step_twice_and_none_of_a_lower_term(Engine::$source, Engine::$target)).await;
             }
@@ -59,11 +62,11 @@ macro_rules! between {
 
 between!(
     sqlite_to_sqlite: Sqlite -> Sqlite,
-    postgres_to_postgres: Postgres -> Postgres,
-    sqlite_to_postgres: Sqlite -> Postgres,
-    postgres_to_mariadb: Postgres -> MariaDb,
-    mariadb_to_sqlite: MariaDb -> Sqlite,
-    mariadb_to_mariadb: MariaDb -> MariaDb,
+    #[ignore = "needs a database server"] postgres_to_postgres: Postgres -> Postgres,
+    #[ignore = "needs a database server"] sqlite_to_postgres: Sqlite -> Postgres,
+    #[ignore = "needs a database server"] postgres_to_mariadb: Postgres -> MariaDb,
+    #[ignore = "needs a database server"] mariadb_to_sqlite: MariaDb -> Sqlite,
+    #[ignore = "needs a database server"] mariadb_to_mariadb: MariaDb -> MariaDb,
 );
 
 async fn a_quiet_range_moves(source: Engine, target: Engine) {
@@ -91,6 +94,7 @@ async fn a_quiet_range_moves(source: Engine, target: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_range_moves_under_load_through_pgbouncer() {
     let mut split = Split::new(Engine::Postgres, Engine::Postgres).await;
     let pooler = PgBouncer::start(split.source.port(), "pool_mode = transaction").unwrap();

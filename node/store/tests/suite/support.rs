@@ -28,13 +28,10 @@ pub(crate) enum Engine {
 
 /// Makes one test per engine out of an asynchronous function that takes the engine.
 macro_rules! on_every_engine {
-    ($($test:ident),+ $(,)?) => {
-        mod sqlite { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
+        mod sqlite { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] $(#[$attribute])*
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Sqlite)).await; })+ }
-        mod postgres { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Postgres)).await; })+ }
-        mod mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::MariaDb)).await; })+ }
+        crate::support::on_every_server!($($test),+);
     };
 }
 pub(crate) use on_every_engine;
@@ -42,9 +39,9 @@ pub(crate) use on_every_engine;
 /// As [`on_every_engine`], without SQLite.
 macro_rules! on_every_server {
     ($($test:ident),+ $(,)?) => {
-        mod postgres { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        mod postgres { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] #[ignore = "needs a database server"]
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Postgres)).await; })+ }
-        mod mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        mod mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] #[ignore = "needs a database server"]
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::MariaDb)).await; })+ }
     };
 }

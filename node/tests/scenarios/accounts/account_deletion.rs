@@ -282,11 +282,13 @@ async fn an_account_goes_while_a_node_dies_over_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn an_account_goes_while_a_node_dies_over_postgresql() {
     an_account_goes_while_a_node_dies(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_an_account_goes_while_a_node_dies_over_mariadb() {
     an_account_goes_while_a_node_dies(Some(Kind::MariaDb)).await;
 }

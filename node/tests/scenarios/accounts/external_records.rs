@@ -123,6 +123,7 @@ async fn an_unusable_row_fails_only_its_own_login() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn unsigned_ids_select_their_own_accounts() {
     let operators = Operators::new(Some(Kind::MariaDb));
     let ids = ["1", "2", "200", "18446744073709551615"];
@@ -158,6 +159,7 @@ async fn unsigned_ids_select_their_own_accounts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn padded_ids_are_trimmed_unless_their_account_exists() {
     let operators = Operators::new(Some(Kind::Postgres));
     let rows = [("7       ", "old"), ("8", "new")].map(|(id, name)| format!("'{id}', '{name}', '{BCRYPT}'"));

@@ -199,6 +199,7 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
     it.register("alice").await;
@@ -212,6 +213,7 @@ async fn full_renewed_session_resumes_after_a_network_change() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
     let it = start(
         2,

@@ -291,11 +291,13 @@ async fn users_of_a_database_over_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn users_of_a_database_over_postgresql() {
     users_of_a_database(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn users_of_a_database_over_mariadb() {
     users_of_a_database(Some(Kind::MariaDb)).await;
 }

@@ -281,6 +281,7 @@ async fn come_and_go(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<Stri
 
 /// On real time, which the kernel's flow control follows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
     let more =
         "tim_2_1_websocket = true\nwebsockets_max = 2\n[accounts]\nids = \"names\"\nusers = \"anyone\"";

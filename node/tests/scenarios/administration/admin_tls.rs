@@ -54,6 +54,7 @@ async fn until<T>(mut wanted: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.admin_tls = true;

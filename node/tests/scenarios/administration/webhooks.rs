@@ -384,6 +384,7 @@ async fn no_more_events_wait_than_are_allowed_and_the_newest_are_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn webhooks_follow_the_proxy_variable() {
     let proxy = Receiver::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);

@@ -194,11 +194,13 @@ async fn each_kind_has_its_time_over_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn each_kind_has_its_time_over_postgresql() {
     each_kind_has_its_time(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_each_kind_has_its_time_over_mariadb() {
     each_kind_has_its_time(Some(Kind::MariaDb)).await;
 }

@@ -35,12 +35,14 @@ async fn a_message_reaches_who_is_in_the_room_there(count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn a_message_reaches_who_is_in_the_room_of_postgresql() {
     let tables = Tables::at(Some(Kind::Postgres), &[("tea", &["anna", "otto"])]).await;
     a_message_reaches_who_is_in_the_room_of(&tables, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn a_message_reaches_who_is_in_the_room_of_mariadb() {
     let tables = Tables::at(Some(Kind::MariaDb), &[("tea", &["anna", "otto"])]).await;
     a_message_reaches_who_is_in_the_room_of(&tables, 1).await;

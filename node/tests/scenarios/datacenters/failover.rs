@@ -59,6 +59,7 @@ async fn history(client: &Client, peer: &str) -> BTreeSet<(i64, usize)> {
 
 /// Kills real processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     let mut deployment = Deployment::start(&[1, 1]).await;
     let (_, to) = deployment[EAST].friends("alice", "bob").await;

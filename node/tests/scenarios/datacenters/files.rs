@@ -197,6 +197,7 @@ async fn copying_node(cluster: &TestCluster) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_killed_one() {
     // These two databases have their homes on different nodes.
     let [east, west] = [(); 2].map(|()| TestCluster::prepare(2, &["d0", "d2"]).with_attachments(""));
@@ -298,6 +299,7 @@ fn restore_west(sites: &mut Deployment) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -341,6 +343,7 @@ async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
     let (s3, mut sites) = (Seaweed::start().unwrap(), Deployment::default());
     sites.adopt(site().with_attachments(""));
@@ -362,6 +365,7 @@ async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_retirement_waits_for_a_message_that_is_owed_but_not_for_expired_ones() {
     let mut west = site().with_attachments("sweep_interval_seconds = 1");
     west.extra = "[storage.retention]\nentries_per_conversation_max = 1\ninterval_seconds = 1\n".to_owned();
@@ -413,6 +417,7 @@ async fn retiring_with_a_lost_file() -> (Deployment, Alice, [Sent; 2]) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
     let (mut sites, mut alice, [kept, lost]) = retiring_with_a_lost_file().await;
     alice.revoke(&lost).await;
@@ -426,6 +431,7 @@ async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_stopped_data_center_is_retired_without_its_lost_file() {
     let (mut sites, alice, [kept, _]) = retiring_with_a_lost_file().await;
     sites.kill(EAST);

@@ -180,6 +180,7 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_replication_begins_only_when_every_node_is_configured() {
     let mut sites = Deployment::default();
     sites.adopt(TestCluster::start(2, &["d0", "d1"]).await);

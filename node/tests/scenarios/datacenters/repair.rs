@@ -340,6 +340,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_sweep_returns_cursors_to_a_restored_data_center() {
     let mut deployment = Deployment::start(&[1, 1]).await;
     let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
@@ -370,11 +371,13 @@ async fn restored_sqlite_is_refilled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_restored_postgres_is_refilled() {
     backup_is_restored(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_restored_mariadb_is_refilled() {
     backup_is_restored(Some(Kind::MariaDb)).await;
 }

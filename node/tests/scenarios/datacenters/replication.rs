@@ -263,6 +263,7 @@ async fn clients_in_different_data_centres_chat_and_move() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn one_trace_follows_a_message_across_data_centres() {
     const STAGES: [&str; 5] = [
         "tim.home commit",
@@ -437,6 +438,7 @@ async fn both_sides_of_a_cut_merge_on_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_both_sides_of_a_cut_merge_on_postgresql_and_mariadb() {
     for kind in [Kind::Postgres, Kind::MariaDb] {
         Box::pin(both_sides_of_a_cut_merge(Some(kind))).await;
@@ -594,6 +596,7 @@ async fn malformed_event_blocks_only_its_conversation() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
     const CONVERSATIONS: usize = 5_000;
     const MESSAGES: u128 = 20;
@@ -662,6 +665,7 @@ async fn split_while_replicating_on_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_split_while_replicating_on_postgresql_and_mariadb() {
     for kind in [Kind::Postgres, Kind::MariaDb] {
         Box::pin(split_while_replicating(Some(kind))).await;

@@ -176,6 +176,7 @@ async fn route(cluster: &TestCluster, query: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn transient_frames_cross_and_an_account_is_offline_only_without_any_session() {
     let mut deployment = Deployment::prepare(&[2]);
     deployment.adopt(TestCluster::prepare(2, &["d0"]).steady().on_redis());

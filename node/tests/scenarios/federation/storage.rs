@@ -131,6 +131,7 @@ async fn account_over_its_quota_waits_alone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_standby_charges_a_friend_but_not_its_own_user() {
     let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
@@ -180,6 +181,7 @@ async fn friend_cannot_pass_for_a_hosted_user() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
     let (mut net, token) = with_quota(&[1, 1]);
     let unheld = net[ALPHA].extra.clone();
@@ -210,6 +212,7 @@ async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
     let mut net = Federation::prepare(&[1, 1]);
     net[ALPHA].extra =
@@ -250,6 +253,7 @@ async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_waiting_events_arrive_once_retention_frees_space() {
     let (mut net, owner, texts) = Box::pin(exceed_quota()).await;
     net[ALPHA].extra += &retention(2);
@@ -265,6 +269,7 @@ async fn full_waiting_events_arrive_once_retention_frees_space() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
     let mut net = Federation::prepare(&[1, 1, 1, 1]);
     for site in [ALPHA, BETA] {
@@ -324,6 +329,7 @@ async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_membe
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_restored_host_fetches_cursors_from_the_other_host() {
     let mut net = Federation::start(&[1, 1]).await;
     let ((owner, mut alice), (_, mut bob)) = (

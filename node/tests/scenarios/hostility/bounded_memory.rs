@@ -24,6 +24,7 @@ fn peak_kib(cluster: &TestCluster) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn thousands_of_half_frames_before_a_login_take_the_memory_that_is_stated() {
     const STRANGERS: usize = 3_000;
     /// docs/explanation/threat-model.md
@@ -73,6 +74,7 @@ fn stated_kib(limit_mib: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn large_frames_that_never_end_take_the_memory_that_is_stated() {
     const LIMIT_MIB: usize = 16;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -165,6 +167,7 @@ async fn is_refused(sender: &mut Raw, command: Command) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
     const LIMIT_MIB: usize = 16;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -222,6 +225,7 @@ async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in_the_way_of_messages() {
     const ASKING: usize = 12;
     /// Each counts four times its size.
@@ -274,6 +278,7 @@ async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn live_streams_that_nobody_reads_take_the_memory_that_is_stated() {
     const MIB: usize = KIB * KIB;
     const VIEWERS: usize = 32;

@@ -585,6 +585,7 @@ async fn s3_copies_in_bounded_memory(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let s3 = Seaweed::start().unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);

@@ -336,6 +336,7 @@ async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_pieces_reach_another_data_center() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {

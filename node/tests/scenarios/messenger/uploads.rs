@@ -169,6 +169,7 @@ async fn upload_resumes_on_another_node_and_leaves_one_file() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_upload_resumes_on_s3_and_leaves_one_object() {
     let s3 = Seaweed::start().unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_s3(&s3);
@@ -205,6 +206,7 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_interrupted_upload_of_100_mb_takes_bounded_memory() {
     let (s3, prepare) = (Seaweed::start().unwrap(), || {
         TestCluster::prepare(1, &["d0"]).steady()

@@ -62,6 +62,7 @@ async fn history(cluster: &TestCluster, receiver: &str) -> Vec<(i64, Option<Stri
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     let mut source = TestCluster::prepare(1, &["d0", "d1"]).steady().federated();
     source.extra = format!(

@@ -167,6 +167,7 @@ async fn a_node_without_its_certificate_takes_no_client_and_says_which_file_it_w
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn a_drain_finds_its_node_behind_an_admin_port_with_a_public_certificate() {
     let mut it = Public::prepare();
     it.cluster.admin_tls = true;

@@ -150,6 +150,7 @@ async fn replace_first_database(cluster: &mut TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_cluster_survives_the_removal_of_its_first_database() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.run_all().await;

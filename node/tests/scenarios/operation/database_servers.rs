@@ -27,6 +27,7 @@ async fn until_readyz(cluster: &TestCluster, status: u16, text: &str) -> String 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn chat_resumes_when_a_standby_is_promoted() {
     let primary = Server::start(Kind::Postgres).unwrap();
     let name = primary.create_database().unwrap();
@@ -73,6 +74,7 @@ async fn chat_resumes_when_a_standby_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn mysql_is_probed_without_aborted_handshakes_and_reported_when_unwritable() {
     const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'Aborted_connects'";
     let server = Server::start(Kind::MariaDb).unwrap();
@@ -104,6 +106,7 @@ async fn mysql_is_probed_without_aborted_handshakes_and_reported_when_unwritable
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn storage_limits_take_effect() {
     let server = Server::start(Kind::Postgres).unwrap();
     let name = server.create_database().unwrap();

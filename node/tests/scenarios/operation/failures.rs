@@ -150,6 +150,7 @@ async fn another_storage_key_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "starts processes"]
 async fn a_full_disk_refuses_writes_while_reads_go_on() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.spawn_on_small_disk(0, 3);
@@ -203,6 +204,7 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
 }
 
 #[tokio::test]
+#[ignore = "starts processes"]
 async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     // Twice as long as this test waits.
@@ -296,6 +298,7 @@ async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "starts processes"]
 async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;

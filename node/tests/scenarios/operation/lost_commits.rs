@@ -46,6 +46,7 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     let server = Server::start_on_disk(Kind::Postgres).unwrap();
     let dsn = server.dsn(&server.create_database().unwrap());

@@ -148,6 +148,7 @@ async fn chat_on(redis: &Redis, nodes: usize) -> Chat {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn heartbeats_refill_a_flushed_redis_and_no_account_is_reported_offline() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 2).await;
@@ -169,6 +170,7 @@ async fn heartbeats_refill_a_flushed_redis_and_no_account_is_reported_offline() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn chat_continues_while_redis_is_down_and_heartbeats_refill_it_after_the_restart() {
     let mut redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 2).await;
@@ -184,6 +186,7 @@ async fn chat_continues_while_redis_is_down_and_heartbeats_refill_it_after_the_r
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart() {
     let redis = Redis::start(&[]).unwrap();
     let (port, password) = (redis.port(), Redis::PASSWORD);
@@ -228,6 +231,7 @@ async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn eviction_resets_nothing_and_repeated_flushes_are_reported() {
     let redis = Redis::start(&["--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl"]).unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -253,6 +257,7 @@ async fn eviction_resets_nothing_and_repeated_flushes_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 2).await;
@@ -272,6 +277,7 @@ async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_an_unresponsive_redis_times_out() {
     let redis = Redis::start(&[]).unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
@@ -288,6 +294,7 @@ async fn full_an_unresponsive_redis_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let directory = cluster.directory.path().to_owned();
@@ -321,6 +328,7 @@ async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_a_rolling_update_switches_stores_under_load() {
     let redis = Redis::start(&[]).unwrap();
     let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
@@ -350,6 +358,7 @@ async fn full_a_rolling_update_switches_stores_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_nodes_with_different_stores_find_each_others_sessions() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 4).await;

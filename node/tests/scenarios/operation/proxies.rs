@@ -122,6 +122,7 @@ async fn limits_follow_the_header(setting: &str, header: &str) -> Administered {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn limits_follow_x_forwarded_for_from_trusted_proxies_only() {
     let it = limits_follow_the_header("", X_FORWARDED_FOR).await;
     let admin = it.cluster.nodes[0].admin_port;
@@ -137,6 +138,7 @@ async fn limits_follow_x_forwarded_for_from_trusted_proxies_only() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn limits_follow_the_forwarded_header() {
     let header = "proxy_set_header Forwarded \"$http_forwarded, for=$remote_addr;proto=$scheme\";";
     limits_follow_the_header("forwarded_header = \"forwarded\"", header).await;
@@ -172,6 +174,7 @@ async fn exchange_slowly(port: u16, request: &[u8]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn limits_follow_the_proxy_protocol_on_every_listener() {
     let it = node(&format!(
         "{TRUSTED}proxy_protocol = [\"client\", \"admin\", \"server_api\"]\n"
@@ -214,6 +217,7 @@ async fn limits_follow_the_proxy_protocol_on_every_listener() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn the_proxy_header_precedes_the_tls_handshake() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = format!("{TRUSTED}proxy_protocol = [\"client\"]\n");
@@ -236,6 +240,7 @@ async fn the_proxy_header_precedes_the_tls_handshake() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn the_client_library_and_start_pages_keep_a_path_prefix() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (port, one) = http_proxy("/im/", cluster.nodes[0].client_port, "");

@@ -401,26 +401,31 @@ async fn journey(server: Option<&Server>, phases: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn one_to_four_partitions_and_back_with_a_rollback() {
     journey(None, &["Copying", "RollingBack(CuttingOver) moved"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_coordinator_is_killed_in_every_phase_on_sqlite() {
     journey(None, EVERY_PHASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_coordinator_is_killed_in_every_phase_on_postgres() {
     journey(Some(&Server::start_on_disk(Kind::Postgres).unwrap()), EVERY_PHASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_coordinator_is_killed_in_every_phase_on_mariadb() {
     journey(Some(&Server::start_on_disk(Kind::MariaDb).unwrap()), EVERY_PHASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_range_moves_from_sqlite_to_postgres_and_mariadb_and_back() {
     let [postgres, mariadb] =
         [Kind::Postgres, Kind::MariaDb].map(|kind| Server::start_on_disk(kind).unwrap());

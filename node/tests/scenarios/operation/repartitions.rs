@@ -95,6 +95,7 @@ async fn replace_endless_split(control: &mut Control) -> Repartition {
 
 /// On real time, because a cutover takes no virtual time and would meet its limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn split_honours_its_parameters_and_reports_measurements() {
     let cluster = cluster(1).await;
     cluster.friends("alice", "bob").await;
@@ -139,6 +140,7 @@ async fn split_honours_its_parameters_and_reports_measurements() {
 
 /// On real time, because a cutover takes no virtual time and would meet its limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_running_split_survives_recovery_of_the_quorum() {
     let mut cluster = cluster(3).await;
     let pair = Pair::begin(&cluster, 0, Duration::from_millis(20)).await;
@@ -168,6 +170,7 @@ async fn full_running_split_survives_recovery_of_the_quorum() {
 }
 
 #[tokio::test]
+#[ignore = "starts processes"]
 async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
     const CREATE: &str = "CREATE TABLE tim_reaction (slot INT)";
     let server = Server::start(Kind::Postgres).unwrap();
@@ -319,6 +322,7 @@ async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled() {
     const HANG: &str = "CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql \
         AS 'BEGIN PERFORM pg_sleep(600); RETURN NEW; END'; \

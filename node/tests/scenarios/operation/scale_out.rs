@@ -211,6 +211,7 @@ impl Scaling {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_scaling_to_16_nodes_and_back_moves_no_data_and_loses_nothing() {
     let mut scaling = Scaling::start().await;
     let map = scaling.admin.cluster.status(0).await["partitions"]["ranges"].take();

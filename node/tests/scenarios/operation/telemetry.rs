@@ -37,6 +37,7 @@ fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     let (collector, endpoint) = Collector::start().await;
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
@@ -104,6 +105,7 @@ async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
     const MESSAGES: usize = 20;
     const MILLISECOND: f64 = 1e-3;
@@ -160,6 +162,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
 
 /// Only a process exports telemetry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn a_collector_that_is_down_holds_nothing_up() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.telemetry = "otlp_endpoint = \"http://127.0.0.1:9\"\ntrace_ratio = 1.0\n".to_owned();
@@ -194,6 +197,7 @@ fn calls(spans: &[Span]) -> BTreeSet<Called> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn administrators_calls_are_spans_whatever_the_interface() {
     use futures::{SinkExt as _, StreamExt as _};
     use tokio_tungstenite::tungstenite::Message;

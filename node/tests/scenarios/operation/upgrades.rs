@@ -92,6 +92,7 @@ fn texts(messages: Vec<TimMessage>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn new_cluster_serves_at_the_newest_level_from_the_start() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     start(&mut cluster, &[Build::Current, Build::Current]).await;
@@ -101,6 +102,7 @@ async fn new_cluster_serves_at_the_newest_level_from_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     // The first node founds the control group, so the hold has to reach it from its peer.
@@ -134,6 +136,7 @@ async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
     let server = Server::start(Kind::Postgres).unwrap();
     let database = server.create_database().unwrap();

@@ -430,6 +430,7 @@ async fn epoch_changes_lose_nothing_during_a_split_with_a_killed_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn full_epoch_changes_lose_nothing_from_postgres_to_mariadb() {
     Box::pin(epoch_changes_lose_nothing(&[Kind::Postgres, Kind::MariaDb])).await;
 }

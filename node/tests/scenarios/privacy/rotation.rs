@@ -70,6 +70,7 @@ async fn until_cause(cluster: &TestCluster, node: usize, code: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
 async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     await_control_group(&cluster).await;

@@ -194,6 +194,7 @@ async fn log_in(url: &str, password: &str) -> Result<String, ConnectError> {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
     crate::common::ensure_node_program();
     let place = Place::with_example();
@@ -237,6 +238,7 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn accounts_go_into_a_node_that_shows_a_certificate_of_the_users_own() {
     crate::common::ensure_node_program();
     let place = Place::with_example();

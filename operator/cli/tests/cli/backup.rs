@@ -32,6 +32,7 @@ fn manifest(place: &Place, line: &str) -> Value {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
     ensure_node_program();
     let (source, target) = (Place::with_example(), Place::empty());

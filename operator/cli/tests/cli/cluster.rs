@@ -45,6 +45,7 @@ fn path_of(url: &str) -> &str {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn up_prints_a_block_in_which_every_address_answers_and_stops_cleanly() {
     let place = place();
     let mut up = place.start(&["up", "chat.yaml"]);
@@ -163,6 +164,7 @@ fn another_up_is_refused(place: &Place, taken: u16) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once() {
     crate::common::ensure_node_program();
     let place = Place::empty();
@@ -225,6 +227,7 @@ fn bob_lines(output: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn the_file_is_watched_commands_hold_until_then_and_a_mistake_changes_nothing() {
     let place = place();
     place.edit("replicas: 3", "replicas: 1");
@@ -270,6 +273,7 @@ fn each_mistake_is_reported_once(place: &Place, up: &crate::common::Running) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn one_file_is_enough_for_one_node_and_zero_replicas_keep_the_data() {
     let place = place();
     let minimal = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata:\n  name: chat\nspec:\n  replicas: 1\n";
@@ -296,6 +300,7 @@ fn one_file_is_enough_for_one_node_and_zero_replicas_keep_the_data() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn a_database_that_does_not_answer_is_named_while_the_start_waits_for_it() {
     let place = place();
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-d1\nstringData:\n  dsn: postgres://tim:hidden-word@127.0.0.1:9/d1\n";
@@ -318,6 +323,7 @@ fn a_database_that_does_not_answer_is_named_while_the_start_waits_for_it() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn a_dsn_with_an_unknown_scheme_is_refused_with_the_known_ones() {
     let place = place();
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-d1\nstringData:\n  dsn: postgre://127.0.0.1/d1\n";

@@ -35,6 +35,7 @@ fn await_east(place: &Place, wanted: impl Fn(&Value) -> bool) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn data_centres_chat_and_a_stopped_one_catches_up() {
     ensure_node_program();
     let place = Place::empty();

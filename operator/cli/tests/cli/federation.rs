@@ -95,6 +95,7 @@ fn first_contact(place: &Place, bob: &mut Running, address: &str) -> String {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn address_keeps_contacts_and_history_through_failover_and_moves() {
     ensure_node_program();
     let place = Place::empty();
@@ -173,6 +174,7 @@ fn recover(place: &Place, bob: &mut Running, room: &str) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer() {
     ensure_node_program();
     let place = Place::empty();

@@ -274,6 +274,7 @@ fn run_two_hosts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_documented_commands_run_two_hosts_whose_users_chat() {
     if std::env::var_os(INSIDE).is_some() {
         return run_two_hosts();
@@ -286,7 +287,7 @@ fn full_documented_commands_run_two_hosts_whose_users_chat() {
         .args(["--mount", "--net", "--pid", "--kill-child", "--mount-proc"])
         .args(["bash", "-c", "\"$@\"; exit", "bash"])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", name, "--nocapture"])
+        .args(["--exact", name, "--include-ignored", "--nocapture"])
         .env(INSIDE, "1")
         .env("TIM_TEST_PROGRAMS", program().parent().unwrap())
         .env("TMPDIR", scratch.path())

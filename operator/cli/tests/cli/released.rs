@@ -87,6 +87,7 @@ async fn check_chat(url: &str, facts: &HashMap<String, String>) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn released_data_directory_starts_and_serves_its_content() {
     ensure_node_program();
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -115,6 +116,7 @@ fn released_data_directory_starts_and_serves_its_content() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn stored_move_resumes_and_rolls_back() {
     ensure_node_program();
     let runtime = tokio::runtime::Runtime::new().unwrap();

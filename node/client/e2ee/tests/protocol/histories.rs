@@ -366,6 +366,7 @@ fn messages_stay_readable() {
 
 /// `TIM_TEST_SEEDS` sets the number of seeds after the first 16.
 #[test]
+#[ignore = "slow"]
 fn full_messages_stay_readable() {
     let count = std::env::var("TIM_TEST_SEEDS").map_or(100, |count| count.parse().unwrap());
     check_seeds(16..16 + count);

@@ -13,6 +13,7 @@ use super::*;
 on_every_engine!(
     usage_follows_events_through_upgrade_erasure_expiry_and_removal,
     expired_events_are_relayed_with_proofs_that_erase_nothing_else,
+    #[ignore = "slow"]
     full_older_events_are_counted_as_if_stored_at_level_3,
 );
 

@@ -14,6 +14,7 @@ use super::fixture::*;
 use crate::support::{EPOCH, Engine, Fresh, Pair, Raw, database_name, on_every_engine, until, within_limit};
 
 on_every_engine!(
+    #[ignore = "slow"]
     full_ranges_move_roll_back_and_merge_under_load,
     join_refuses_old_epochs_and_busy_ranges,
     join_waits_for_transactions_on_either_fence,
@@ -24,6 +25,7 @@ async fn full_ranges_move_roll_back_and_merge_under_load(engine: Engine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
 async fn ranges_move_roll_back_and_merge_across_engines() {
     within_limit(run_sequence([Engine::Sqlite, Engine::Postgres, Engine::MariaDb])).await;
 }

@@ -11,6 +11,7 @@ use crate::support::{Engine, database_name, on_every_engine, whole, within_limit
 
 on_every_engine!(
     old_coordinator_is_fenced_off,
+    #[ignore = "slow"]
     full_rollback_and_merge_survive_losing_the_control_state
 );
 

@@ -46,6 +46,7 @@ fn data_centers_converge_under_faults() {
 macro_rules! thousands {
     ($($name:ident: $from:literal,)*) => {$(
         #[test]
+        #[ignore = "slow"]
         fn $name() {
             keeps_invariants($from + 1..=$from + 1_000);
         }
@@ -66,6 +67,7 @@ thousands! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_data_centers_with_the_same_seed_have_the_same_trace() {
     let (one, again) = (simulate(7, None), simulate(7, None));
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
@@ -73,6 +75,7 @@ fn full_data_centers_with_the_same_seed_have_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_simulated_latencies_meet_their_targets() {
     let measurements = targets::measure();
     assert!(
@@ -89,36 +92,43 @@ fn full_simulated_latencies_meet_their_targets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_ignoring_dependencies_is_found() {
     is_found(Mutation::IgnoreDependencies, &["D2"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_acknowledging_events_before_the_commit_is_found() {
     is_found(Mutation::AcknowledgeEventsEarly, &["D3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_missing_relaying_is_found() {
     is_found(Mutation::NoRelaying, &["D3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_counter_as_event_id_is_found() {
     is_found(Mutation::CountersAsIds, &["D1", "D4"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_cursor_copied_as_a_number_is_found() {
     is_found(Mutation::CursorsAsNumbers, &["D5"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_friendship_as_one_register_is_found() {
     is_found(Mutation::FriendshipAsOneRegister, &["D4"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_skipped_epoch_check_is_found() {
     is_found(Mutation::SkipEpochCheck, &["D6"]);
 }

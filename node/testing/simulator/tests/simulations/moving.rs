@@ -37,6 +37,7 @@ fn ranges_move_back_and_forth_and_nothing_is_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_move_of_the_same_seed_has_the_same_trace() {
     let (one, again) = (moves(7, None), moves(7, None));
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
@@ -44,16 +45,19 @@ fn full_a_move_of_the_same_seed_has_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_fence_that_is_read_without_its_lock_is_found() {
     is_found(Mutation::FenceWithoutLock);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_change_table_that_is_read_as_a_log_is_found() {
     is_found(Mutation::ChangesAsLog);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_copier_of_an_older_term_is_found() {
     is_found(Mutation::StaleCopier);
 }

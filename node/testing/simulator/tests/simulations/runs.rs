@@ -10,6 +10,7 @@ fn short(seed: u64) -> Report {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_the_same_seed_gives_the_same_trace() {
     for seed in 1..=5 {
         let (one, again) = (short(seed), short(seed));
@@ -26,6 +27,7 @@ fn full_the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_another_seed_gives_another_trace() {
     assert_ne!(short(1).trace_hash, short(2).trace_hash);
 }
@@ -36,6 +38,7 @@ fn storms_and_quiet_times_violate_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_storms_and_quiet_times_violate_nothing_for_more_seeds() {
     assert_invariants(2..=5);
 }
@@ -47,6 +50,7 @@ fn lost_deliveries_reach_idle_sessions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_lost_deliveries_reach_idle_sessions_for_more_seeds() {
     for seed in (19..100).step_by(10) {
         assert_eq!(run(&Options::new(seed)).violations, [], "seed {seed}");
@@ -78,6 +82,7 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_repartitions_during_chat_violate_nothing() {
     for seed in 6..=40 {
         assert_eq!(short(seed).violations, [], "seed {seed}");

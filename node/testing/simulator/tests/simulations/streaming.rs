@@ -25,6 +25,7 @@ fn a_stream_goes_on_in_order_whatever_dies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_stream_stays_in_order_for_more_seeds() {
     assert_invariants(5..=20);
 }
@@ -38,6 +39,7 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_stream_of_the_same_seed_has_the_same_trace() {
     let (one, again) = (stream(7, None), stream(7, None));
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
@@ -45,11 +47,13 @@ fn full_a_stream_of_the_same_seed_has_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_node_that_passes_on_what_it_has_heard_before_is_found() {
     is_found(Mutation::HearAnyNumber);
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_pusher_that_keeps_to_a_dead_relay_is_found() {
     is_found(Mutation::KeepToRelay);
 }

@@ -67,6 +67,7 @@ async fn while_stalled<T>(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn full_stalled_cluster_of_a_contact_does_not_lock_the_device() {
     let net = Federation::start(&[1, 1]).await;
     let mut alice = Box::pin(first_device(&net, ALPHA, "alice", &RecoveryKey::generate())).await;

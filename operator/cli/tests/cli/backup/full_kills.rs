@@ -162,6 +162,7 @@ fn send_attachment(url: &str) -> i64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
     let servers = Servers::start();
     let site = servers.site();
@@ -208,6 +209,7 @@ fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn killed_restore_is_not_served_and_can_be_repeated() {
     let servers = Servers::start();
     let source = servers.site();

@@ -7,6 +7,7 @@ const D1: &str = "  - name: d1\n    dsnSecretRef: {name: chat-d1, key: dsn}\n";
 const D2: &str = "  - name: d2\n    dsnSecretRef: {name: chat-d2, key: dsn}\n";
 
 #[test]
+#[ignore = "starts processes"]
 fn databases_are_added_refused_and_removed_without_a_restart() {
     let place = place();
     place.edit("replicas: 3", "replicas: 1");

@@ -5,6 +5,7 @@ use crate::common::{Place, await_that, schema, secret_of_a_certificate};
 use serde_json::Value;
 
 #[test]
+#[ignore = "slow"]
 fn full_a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_lost() {
     let place = place();
     assert_eq!(
@@ -78,6 +79,7 @@ fn measured(place: &Place, arguments: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
     let place = place();
     let passwords = "      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n";
@@ -114,6 +116,7 @@ fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
     let place = place();
     place.declare_listeners([("client", "tls: true")]);
@@ -155,6 +158,7 @@ fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() {
     let place = place();
     place.declare_listeners([("client", "tls: true, certificateSecretRef: {name: chat-tls}")]);
@@ -186,6 +190,7 @@ fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() 
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn rooms_that_are_gone_are_made_anew() {
     let place = place();
     let rooms = ["rooms", "--members", "3", "--rate", "10", "--duration", "1s"];

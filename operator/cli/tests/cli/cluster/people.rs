@@ -34,6 +34,7 @@ fn said(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_password() {
     let place = place();
     let url = one_node(&place);
@@ -181,6 +182,7 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
     let place = place();
     let file = std::fs::read_to_string(place.file()).unwrap();
@@ -199,6 +201,7 @@ fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn each_conversation_has_its_own_last_message_to_take_back() {
     let place = place();
     one_node(&place);

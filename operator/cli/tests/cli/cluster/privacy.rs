@@ -47,6 +47,7 @@ fn read_private(place: &Place, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn encrypted_chat_moves_to_another_server() {
     let old = place();
     one_node(&old);
@@ -179,6 +180,7 @@ fn changed_identity_stops_messages_and_account_is_deleted(place: &Place) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_encrypted_benchmark_reads_a_page_with_two_requests() {
     let place = place();
     one_node(&place);

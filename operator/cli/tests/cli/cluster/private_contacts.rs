@@ -112,6 +112,7 @@ fn verify(chat: &mut Running, contact: &str) -> [String; 2] {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn private_contacts_chat_and_bad_invitations_name_their_cause() {
     let place = place();
     let url = one_node(&place);
@@ -169,6 +170,7 @@ fn private_contacts_chat_and_bad_invitations_name_their_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_deleting_an_account_deletes_its_mailboxes() {
     let place = place();
     one_node(&place);
@@ -194,6 +196,7 @@ fn full_deleting_an_account_deletes_its_mailboxes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_private_benchmarks_deliver_everything() {
     let place = place();
     one_node(&place);

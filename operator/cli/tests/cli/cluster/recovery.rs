@@ -21,6 +21,7 @@ fn await_three_voters(place: &Place) -> Value {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn lost_quorum_is_reported_and_recovered_by_one_command() {
     let place = place();
     assert_eq!(

@@ -122,6 +122,7 @@ fn start(place: &Place, replicas: usize) -> Chat {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn split_rollback_move_merge_and_database_removal_keep_every_message() {
     let place = place();
     let mut chat = start(&place, 2);
@@ -268,6 +269,7 @@ fn pause_and_resume(place: &Place) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_edited_declarative_layout_is_applied_and_a_cancelled_step_is_retried() {
     let place = place();
     let declarative = "  partitioning:\n    mode: Declarative\n    defaults: {cutover: Manual}\n";

@@ -6,6 +6,7 @@ use serde_json::Value;
 use std::net::{TcpListener, UdpSocket};
 
 #[test]
+#[ignore = "starts processes"]
 fn a_killed_node_is_started_again_and_its_users_chat_on() {
     let place = place();
     assert_eq!(
@@ -53,6 +54,7 @@ fn a_killed_node_is_started_again_and_its_users_chat_on() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn nodes_outlive_a_killed_supervisor_and_the_next_one_adopts_them() {
     let place = place();
     assert_eq!(
@@ -92,6 +94,7 @@ fn nodes_outlive_a_killed_supervisor_and_the_next_one_adopts_them() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn a_stopped_node_is_shown_as_silent_and_then_replaced() {
     let place = place();
     assert_eq!(
@@ -124,6 +127,7 @@ fn a_stopped_node_is_shown_as_silent_and_then_replaced() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn declared_ports_are_required_and_a_hung_node_waits_for_its_assigned_ones() {
     let place = place();
     let [client] = place.declare_listeners([("client", "")]);
@@ -179,6 +183,7 @@ fn number_before(line: &str, noun: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() {
     let place = place();
     assert_eq!(
@@ -282,6 +287,7 @@ fn nodes_are_killed_under(place: &Place, victims: &[usize], load: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_nodes_killed_under_full_load_lose_double_and_reorder_nothing_in_rooms_and_in_chats() {
     let place = place();
     let up = place.run(&["up", "chat.yaml", "--detach"]);

@@ -51,6 +51,7 @@ pub(super) fn check_recovery(fixture: &Extracted) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn released_export_imports_into_a_new_cluster() {
     ensure_node_program();
     for release in releases_with_messenger() {

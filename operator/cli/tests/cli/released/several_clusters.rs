@@ -10,6 +10,7 @@ fn deliver(writer: &mut Running, text: &str, reader: &Running) {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn released_data_centres_resume_replication() {
     ensure_node_program();
     for release in releases_with_messenger() {
@@ -40,6 +41,7 @@ fn released_data_centres_resume_replication() {
 }
 
 #[test]
+#[ignore = "starts processes"]
 fn released_federated_clusters_resume_shipping() {
     ensure_node_program();
     for release in releases_with_messenger() {

@@ -534,6 +534,7 @@ fn random_histories() {
 
 /// `TIM_TEST_MODEL_SEEDS=100..200` runs other seeds.
 #[test]
+#[ignore = "slow"]
 fn full_random_histories() {
     let parse = |text: String| -> Range<u64> {
         let (start, end) = text.split_once("..").unwrap();
