@@ -4,6 +4,7 @@
 //! tim-node → tim-node-edge, tim-node-admin → tim-node-service → tim-node-runtime → tim-core, tim-store, tim-cluster
 //! ```
 
+#![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
 mod admin_port;

@@ -1,5 +1,7 @@
 //! Fixtures shared by the tests of several crates.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod database;
 pub mod fixture;
 mod port;

@@ -3,6 +3,7 @@
 //! `tim-store` provides the snapshot and writes the rows, and `tim-backup-format` encodes the files. This crate moves them
 //! between the two and an object store, one segment at a time.
 
+#![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
 mod cluster;

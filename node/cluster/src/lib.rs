@@ -6,6 +6,7 @@
 //! * [`links`]: connections between nodes.
 //! * [`control`]: the agreement on the partition map.
 
+#![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
 pub mod control;

@@ -23,6 +23,8 @@
 //!
 //! The same machines run in the node and, with virtual time, in `tim-simulator`.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod account_keys;
 pub mod authorisation;
 pub mod backlog;

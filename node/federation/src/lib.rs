@@ -7,6 +7,8 @@
 //! signs [`Header::from_decision`], and then admits and merges the event like a received one. [`Identity::decide`] does both
 //! for a batch, under the conversation's lock.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod address;
 mod admit;
 mod cluster_key;

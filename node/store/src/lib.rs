@@ -12,6 +12,7 @@
 //! store.…(&Move)                the steps of a repartition
 //! ```
 
+#![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
 pub mod account;

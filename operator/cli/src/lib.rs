@@ -4,6 +4,8 @@
 //! directory on this machine, or those of a namespace on Kubernetes. This is a library so that references (verbs, JSON
 //! Schemas) are generated from the code itself; the binary only calls [`main`].
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod arguments;
 pub mod bench;
 pub mod chat;

@@ -3,6 +3,8 @@
 //! `.tim/` is the API server of a laptop: it holds the same objects that Kubernetes would ([`objects`]). One process per
 //! cluster, the supervisor, observes processes and nodes, asks the planner what has to be done, and does it.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod assignment;
 mod attachments;
 mod backup_fields;

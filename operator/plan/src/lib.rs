@@ -11,6 +11,8 @@
 //! continues where it was. When what is observed is what the spec asks for, the plan has no actions and its status
 //! equals the one before.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod action;
 pub mod attachments;
 pub mod backup;

@@ -1,5 +1,7 @@
 //! Encodes and decodes the files of a backup. `docs/reference/backup-format.md` specifies them.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod manifest;
 mod record;
 pub mod segment;

@@ -6,6 +6,8 @@
 //!
 //! `tim-cluster` runs it over UDP. It is a crate of its own so that its decoders are fuzzed without building the rest.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod keyring;
 pub mod membership;
 pub mod seal;

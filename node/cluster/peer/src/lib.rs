@@ -3,6 +3,8 @@
 //! A crate of its own, without the node behind it, so that what other nodes send can be fuzzed. Trace contexts pass
 //! through as they are: what they mean is known to telemetry alone.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;

@@ -61,6 +61,8 @@
 //!     -p tim-directory --lib full_ -- --ignored --nocapture
 //! ```
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod address;
 mod behaviour;
 mod config;

@@ -3,6 +3,8 @@
 //! A notification only wakes a device: its payload is constant. This crate makes one attempt and classifies the
 //! response. The caller stores registrations, schedules retries and limits concurrency.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod apns;
 mod credentials;
 mod fcm;

@@ -9,6 +9,8 @@
 //! L command line, A administration. They keep these codes apart from the four-digit codes of the wire protocol, which
 //! [`wire::explain`] covers.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod administration;
 mod cause;
 pub mod command_line;

@@ -3,5 +3,7 @@
 //! Both are the system's unless a test replaces them. A replacement applies to one thread, like Tokio's own clock, so several
 //! nodes can share a process if each has a single-threaded runtime.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod clock;
 pub mod transport;

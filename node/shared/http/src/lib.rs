@@ -2,6 +2,8 @@
 //!
 //! Every client uses [`Proxies`] and [`Roots`], and follows no redirects. Callers set their own deadlines.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod proxies;
 mod roots;
 

@@ -10,6 +10,8 @@
 //! A message's spans are made through [`Span`], which is nothing (one null pointer) for the traces that are not
 //! sampled: the decision falls once, at the sender's frame, and travels with [`TraceContext`].
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod context;
 mod environment;
 mod exporters;

@@ -2,6 +2,8 @@
 //!
 //! A file is written once, under a key of its own. The caller keeps that key and the size, and needs both to read the file.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod cipher;
 mod download;
 mod reader;

@@ -1,4 +1,5 @@
 //! Fuzz targets. `cargo test` replays their committed inputs; `node/testing/fuzz/run` fuzzes them.
+#![allow(missing_docs, reason = "internal crate")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -5,6 +5,8 @@
 //! event queue. Every choice comes from one seeded generator, so a seed reproduces a run exactly.
 //! The [`checker`] shares no code with the machines: it knows what clients saw and what is in the databases.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 pub mod checker;
 mod client;
 mod database;
