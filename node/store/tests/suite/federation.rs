@@ -1,8 +1,6 @@
 //! Signing and admission in the group commit. The simulator tests the admission rules themselves.
 
-#[path = "federation/cluster.rs"]
 pub(crate) mod cluster;
-#[path = "federation/storage.rs"]
 pub(crate) mod storage;
 
 use bytes::Bytes;

@@ -1,24 +1,14 @@
 //! Moving a range between databases of any two engines while people write, and every way it can be disturbed.
 
-#[path = "repartition/compatibility.rs"]
 mod compatibility;
-#[path = "repartition/coordinated.rs"]
 mod coordinated;
-#[path = "repartition/counts.rs"]
 mod counts;
-#[path = "repartition/disturbed.rs"]
 mod disturbed;
-#[path = "repartition/failures.rs"]
 mod failures;
-#[path = "repartition/fixture.rs"]
 mod fixture;
-#[path = "repartition/merge.rs"]
 mod merge;
-#[path = "repartition/over_earlier_moves.rs"]
 mod over_earlier_moves;
-#[path = "repartition/recovery.rs"]
 mod recovery;
-#[path = "repartition/rollback.rs"]
 mod rollback;
 
 use std::sync::Arc;

@@ -1,12 +1,8 @@
 //! Databases of different data centres that exchange events converge.
 
-#[path = "replication/owed.rs"]
 mod owed;
-#[path = "replication/removal.rs"]
 mod removal;
-#[path = "replication/routing.rs"]
 mod routing;
-#[path = "replication/site.rs"]
 pub(crate) mod site;
 
 use bytes::Bytes;

@@ -3,23 +3,14 @@
 //! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, written down when that schema was new, and what the steps to it
 //! said then.
 
-#[path = "upgrade/account_keys.rs"]
 mod account_keys;
-#[path = "upgrade/federation.rs"]
 mod federation;
-#[path = "upgrade/level_3.rs"]
 mod level_3;
-#[path = "upgrade/levels.rs"]
 mod levels;
-#[path = "upgrade/mailbox.rs"]
 mod mailbox;
-#[path = "upgrade/messenger.rs"]
 mod messenger;
-#[path = "upgrade/privacy.rs"]
 mod privacy;
-#[path = "upgrade/push.rs"]
 mod push;
-#[path = "upgrade/replicated.rs"]
 mod replicated;
 
 use std::fmt::Write as _;

@@ -5,7 +5,7 @@ use tim_core::id::{DataCenterNumber, DeviceClass, Seq};
 use tim_store::replication::{CursorId, ForeignCursor, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
 use tim_store::{Deletion, Keep, Removal, Retention};
 
-use crate::site::{Site, now_ns};
+use crate::replication::site::{Site, now_ns};
 use crate::support::{EPOCH, Engine, Fresh, Pair, submission};
 
 const PAIRS: usize = 300;

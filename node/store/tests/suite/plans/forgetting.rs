@@ -1,6 +1,6 @@
 //! What goes: messages that are too old, and an account that is deleted.
 
-use crate::rooms::Room;
+use super::rooms::Room;
 use crate::support::{EPOCH, NOW_NS, Pair};
 use tim_core::conversation::SentMessages;
 use tim_core::id::Seq;

@@ -1,15 +1,11 @@
 //! Conversations between addresses.
 
-#[path = "../suite/federation/cluster.rs"]
-mod cluster;
-
 use tim_core::conversation::Operation;
 use tim_federation::Address;
 use tim_store::Removal;
 
-use crate::site::Site;
+use crate::federation::cluster::{Cluster, Request, user};
 use crate::support::{EPOCH, Engine, Fresh};
-pub(crate) use cluster::{Cluster, Request, user};
 
 const EVENTS: usize = 8;
 
@@ -22,7 +18,7 @@ pub(crate) fn address(number: usize) -> Address {
 /// Returns a cluster whose user has sent several friend requests to each of many addresses.
 pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
     let (own, alice) = (Cluster::open(fresh, 1).await, user(11, 1, &[1]));
-    for number in 0..crate::PAIRS {
+    for number in 0..super::PAIRS {
         let request = Request::direct(&alice, address(number));
         let submissions = (0..EVENTS).map(|_| request.submission(Operation::AddFriend, b"", 1));
         own.site.submit(submissions.collect()).await;

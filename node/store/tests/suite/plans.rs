@@ -1,50 +1,18 @@
 //! The plans of the statements that chat consists of, on every engine, in databases that hold something: none of them
 //! reads a whole table.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "tests stop at the first surprise"
-)]
-
-use tim_test_support::database;
-
-#[path = "suite/support.rs"]
-#[allow(
-    dead_code,
-    unused_macros,
-    unused_imports,
-    reason = "shared with the suite, which uses all of it"
-)]
-mod support;
-
-#[path = "plans/account_keys.rs"]
 mod account_keys;
-#[path = "plans/encryption.rs"]
 mod encryption;
-#[path = "plans/federation.rs"]
 mod federation;
-#[path = "plans/forgetting.rs"]
 mod forgetting;
-#[path = "plans/inbox.rs"]
 mod inbox;
-#[path = "plans/level_3.rs"]
 mod level_3;
-#[path = "plans/messenger.rs"]
 mod messenger;
-#[path = "plans/outside.rs"]
 mod outside;
-#[path = "plans/push.rs"]
 mod push;
-#[path = "plans/replication.rs"]
 mod replication;
-#[path = "plans/rooms.rs"]
 mod rooms;
-#[path = "suite/replication/site.rs"]
-#[allow(dead_code, reason = "shared with the suite, which uses all of it")]
-mod site;
 
-use support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 use tim_core::conversation::{ConversationBatch, Operation};
 use tim_core::id::{DeviceClass, Mid, Seq};
 use tim_store::explain::Explained;
@@ -52,6 +20,8 @@ use tim_store::{
     Account, CursorAdvance, Database, EntriesAfter, HistoryQuery, ListEntry, Listed, ListedConversation,
     PositionQuery,
 };
+
+use crate::support::{self, EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 
 const PAIRS: usize = 300;
 const ROUNDS: usize = 4;

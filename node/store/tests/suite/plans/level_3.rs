@@ -12,10 +12,11 @@ use tim_store::attachment::{Attachment, AttachmentState, Carrier, Quota, Replica
 use tim_store::replication::RemoteRecord;
 use tim_store::{CursorAdvance, Database, Peer, Removal, Retention};
 
-use crate::federation::{self, Cluster, Request, address, user};
-use crate::site::now_ns;
+use super::federation::{self, address};
+use super::{PAIRS, analyze, reads_too_much, rooms};
+use crate::federation::cluster::{Cluster, Request, user};
+use crate::replication::site::now_ns;
 use crate::support::{self, EPOCH, Engine, Fresh, next_key};
-use crate::{PAIRS, analyze, reads_too_much, rooms};
 
 /// A statement is checked if it names one of these. Other tables are empty here, so engines may scan them.
 const TABLES: [&str; 9] = [

@@ -9,7 +9,7 @@ const SESSIONS: usize = 10;
 /// Returns encrypted conversations with several sessions each.
 pub(crate) async fn fill(database: &Database) -> Vec<Pair> {
     let pair = |number| Pair::new(&format!("private-{number}"), "reader");
-    let pairs: Vec<Pair> = (0..crate::PAIRS).map(pair).collect();
+    let pairs: Vec<Pair> = (0..super::PAIRS).map(pair).collect();
     append(database, &pairs, |_| vec![(Operation::Encrypt, Vec::new())]).await;
     append(database, &pairs, |pair| {
         (0..SESSIONS).map(|session| grants(pair, session)).collect()
