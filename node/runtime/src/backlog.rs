@@ -1,8 +1,8 @@
-//! A bound, in bytes, of content that waits somewhere.
+//! A byte limit for queued content.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Bytes that wait, and how many may.
+/// The number of queued bytes, and its limit.
 #[derive(Debug)]
 pub struct Backlog {
     bytes: AtomicUsize,
@@ -17,7 +17,7 @@ impl Backlog {
         }
     }
 
-    /// Takes room for content; what has none always finds room.
+    /// Reserves room for `bytes`, and returns whether they fit. Zero bytes always fit.
     pub fn take(&self, bytes: usize) -> bool {
         if bytes == 0 {
             return true;
@@ -30,22 +30,22 @@ impl Backlog {
         fits
     }
 
-    /// Whether there is room for content now.
+    /// Returns whether `bytes` would fit, without reserving them.
     pub fn has_room(&self, bytes: usize) -> bool {
         self.fits(self.bytes.load(Ordering::Relaxed), bytes)
     }
 
-    /// Notes content that there is already.
+    /// Counts bytes that are already queued, regardless of the limit.
     pub fn note(&self, bytes: usize) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// One piece of any size is let through.
+    /// An empty backlog accepts one item of any size.
     fn fits(&self, before: usize, bytes: usize) -> bool {
         before == 0 || before.saturating_add(bytes) <= self.bytes_max
     }
 
-    /// The content waits no longer.
+    /// Releases bytes that have left the queue.
     pub fn give_back(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn content_is_bounded_and_news_are_not() {
+    fn content_is_bounded_and_empty_items_always_fit() {
         let backlog = Backlog::new(10);
         assert!(backlog.take(100), "one piece may be of any size");
         assert!(!backlog.take(1));

@@ -1,4 +1,5 @@
-//! What is wrong just now, once per place: shown by readiness and status, logged when it begins, changes and ends.
+//! Current health problems, at most one per component. Readiness and status report them, and each is logged when it
+//! begins, changes and ends.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -7,38 +8,37 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tim_catalogue::{Report, Severity, node as causes};
 use tracing::Level;
 
-/// Where a trouble is. One place has at most one at a time.
+/// The component that a problem concerns.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
-    /// The node has not finished its start.
+    /// The node has not finished starting.
     Start,
-    /// A database, by its name in the configuration.
+    /// A database, by its configured name.
     Database(String),
-    /// The links to other nodes.
+    /// The connections to other nodes.
     Peers,
-    /// The cluster secret.
     Secret,
-    /// The files of the configuration, as they are now.
+    /// The current contents of the configuration files.
     Configuration,
-    /// The file with the tokens of administrators.
+    /// The admin tokens file.
     Administrators,
-    /// A file with a key or certificate.
+    /// A key or certificate file.
     Trust,
-    /// The certificate that a listener shows, by the listener's section in the configuration.
+    /// A listener's certificate, by the listener's configuration section.
     Certificate(&'static str),
     /// The control group.
     Control,
     /// The wall clock.
     Clock,
-    /// Who is asked about logins.
+    /// The endpoint that authenticates logins.
     LoginCallback,
-    /// The database of users.
+    /// The external user database.
     UserDatabase,
-    /// An answer of the database of users that is too large to be taken.
+    /// An oversized result from the external user database.
     UserAnswer,
-    /// The issuer of tokens that let clients in.
+    /// The issuer of client login tokens.
     Issuer,
-    /// Somebody outside who is told of events: which address.
+    /// A webhook endpoint.
     Webhook(&'static str),
     /// The endpoint that moderates messages.
     SendHook,
@@ -64,14 +64,14 @@ pub enum Place {
     Drain,
 }
 
-/// Whether a trouble keeps clients away.
+/// How a problem affects readiness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Not ready: no new clients.
+    /// The node is not ready and accepts no new clients.
     NotReady,
-    /// A part of the accounts cannot be served: that alone keeps nobody away, unless all parts are so.
+    /// One database's accounts cannot be served. The node stays ready unless this holds for every database.
     Partial,
-    /// Worth saying, but the node serves.
+    /// The problem is reported, but the node stays ready.
     Told,
 }
 
@@ -81,11 +81,11 @@ struct Trouble {
     effect: Effect,
 }
 
-/// All present troubles of the node.
+/// The node's health registry.
 #[derive(Debug, Default)]
 pub struct Board {
     troubles: Mutex<BTreeMap<Place, Trouble>>,
-    /// How many parts there are: databases.
+    /// The number of databases.
     parts: AtomicUsize,
 }
 
@@ -122,10 +122,10 @@ impl fmt::Display for Place {
     }
 }
 
-/// How loudly a report is logged when it begins.
+/// Returns the log level for a new problem.
 fn level(report: &Report) -> Level {
     if [&causes::STARTING, &causes::DATA_CENTER_NOT_ACTIVE].contains(&report.cause()) {
-        // Every start begins so, and needs nobody.
+        // These occur during every start and need no action.
         Level::INFO
     } else if report.cause().severity == Severity::Stays {
         Level::ERROR
@@ -144,7 +144,7 @@ fn log(place: &Place, report: &Report, level: Level) {
 }
 
 impl Board {
-    /// Puts a trouble up; the same one again is neither news nor logged.
+    /// Records and logs a problem, unless it is already recorded unchanged.
     pub fn raise(&self, place: Place, effect: Effect, report: Report) {
         let mut troubles = self.troubles.lock();
         let known = troubles
@@ -157,7 +157,7 @@ impl Board {
         troubles.insert(place, Trouble { report, effect });
     }
 
-    /// Says aloud that a trouble is still up, whatever it was logged as when it began; whether it is.
+    /// Logs the component's problem again, as a warning or an error. Returns whether there is one.
     pub fn remind(&self, place: &Place) -> bool {
         let report = self
             .troubles
@@ -170,19 +170,19 @@ impl Board {
         report.is_some()
     }
 
-    /// Says how many parts there are, of which each may be in trouble.
+    /// Sets the number of databases; see [`Effect::Partial`].
     pub fn set_parts(&self, parts: usize) {
         self.parts.store(parts, Ordering::Relaxed);
     }
 
-    /// Takes a trouble down.
+    /// Removes the component's problem, and logs that it is resolved.
     pub fn clear(&self, place: &Place) {
         if let Some(trouble) = self.troubles.lock().remove(place) {
             tracing::info!(code = trouble.report.cause().code, place = %place, "resolved: {}", trouble.report.cause().what);
         }
     }
 
-    /// Raises or clears, by what was observed.
+    /// Raises the problem if there is a report, and clears it otherwise.
     pub fn observe(&self, place: Place, effect: Effect, report: Option<Report>) {
         match report {
             Some(report) => self.raise(place, effect, report),
@@ -190,7 +190,7 @@ impl Board {
         }
     }
 
-    /// Everything that is up.
+    /// Returns all current problems.
     pub fn reports(&self) -> Vec<(Place, Effect, Report)> {
         self.troubles
             .lock()
@@ -199,12 +199,12 @@ impl Board {
             .collect()
     }
 
-    /// Whether nothing keeps clients away.
+    /// Returns whether no problem blocks readiness.
     pub fn is_ready(&self) -> bool {
         self.with(Effect::NotReady) == 0 && !self.is_without_parts()
     }
 
-    /// Whether every part is in trouble.
+    /// Returns whether every database has a problem.
     pub fn is_without_parts(&self) -> bool {
         let partial = self.with(Effect::Partial);
         partial > 0 && partial >= self.parts.load(Ordering::Relaxed)
@@ -225,7 +225,7 @@ mod tests {
     use tim_catalogue::{node, storage};
 
     #[test]
-    fn ready_only_without_a_trouble_that_keeps_clients_away() {
+    fn only_blocking_problems_affect_readiness() {
         let board = Board::default();
         assert!(board.is_ready());
         board.raise(
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_no_warning_until_it_lasts() {
+    fn only_a_slow_start_is_logged_as_a_warning() {
         let starting = Report::new(&node::STARTING, "just started");
         assert_eq!(level(&starting), Level::INFO);
         assert_eq!(level(&starting).min(Level::WARN), Level::WARN, "as a reminder");

@@ -1,4 +1,4 @@
-//! The two clocks: a monotonic one for waiting, the wall clock for timestamps; and the notice when the latter jumps.
+//! The monotonic clock for timeouts, the wall clock for timestamps, and detection of wall clock jumps.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -8,10 +8,10 @@ use tim_core::time::Moment;
 use tim_environment::clock::{monotonic, unix_time};
 use tokio::time::Instant;
 
-/// A difference between the two clocks that grows by more than this at once is a jump.
+/// A larger sudden change in the offset between the two clocks counts as a jump.
 pub const JUMP_MIN: Duration = Duration::from_secs(2);
 
-/// Monotonic time since the process began to ask, in the pure cores' form.
+/// Returns the monotonic time since the clock's first use, as the state machines represent it.
 pub fn now() -> Moment {
     Moment(u64::try_from(monotonic().as_millis()).unwrap_or(u64::MAX))
 }
@@ -84,7 +84,7 @@ fn reading() -> Reading {
     }
 }
 
-/// Compares the clocks from time to time.
+/// Detects wall clock jumps by comparing it with the monotonic clock.
 #[derive(Debug)]
 pub struct JumpDetector {
     offset_ns: i64,
@@ -101,7 +101,7 @@ impl JumpDetector {
         Self::new(wall_ns(), monotonic_ns())
     }
 
-    /// How far the wall clock has jumped since the last look, if it did.
+    /// Returns how far the wall clock has jumped since the last call, in nanoseconds, or `None` if it has not.
     pub fn look(&mut self, wall_ns: i64, monotonic_ns: i64) -> Option<i64> {
         let offset = wall_ns - monotonic_ns;
         let jump = offset - self.offset_ns;
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_drift_is_no_jump_and_a_jump_is_told_once() {
+    fn drift_is_ignored_and_a_jump_is_reported_once() {
         const SECOND: i64 = 1_000_000_000;
         let mut detector = JumpDetector::new(100 * SECOND, 0);
         assert_eq!(detector.look(110 * SECOND + 5_000_000, 10 * SECOND), None);

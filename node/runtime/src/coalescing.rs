@@ -1,11 +1,11 @@
-//! A bounded queue that keeps one item per key, for work that only the latest state matters to.
+//! A bounded queue that keeps one item per key, for work that needs only the latest state.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::Hash;
 use tokio::sync::Notify;
 
-/// The most keys that wait.
+/// Maximum number of queued keys.
 const KEYS_MAX: usize = 10_000;
 
 /// Any number of producers, and one consumer.

@@ -20,7 +20,7 @@ use tim_core::time::Moment;
 use tim_telemetry::TraceContext;
 use tokio::sync::{mpsc, oneshot};
 
-/// How often a drain looks whether the homes are quiet.
+/// How often a drain checks whether the homes are idle.
 const QUIET_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Receives the response to a presence request. With `None`, the response goes to this node's engine.
@@ -44,12 +44,12 @@ pub(crate) enum Command {
     Embedded(NodeName, PeerMessage, Reply),
 }
 
-/// What the engine shows of itself.
+/// The engine's gauges.
 #[derive(Debug, Default)]
 pub struct Figures {
     pub homes: AtomicU64,
     pub presence_entries: AtomicU64,
-    /// Sessions that the presence shards do not know yet.
+    /// Sessions that are not yet registered with their presence shards.
     pub unregistered: AtomicU64,
     /// Submissions that wait for a transaction.
     pub waiting: AtomicU64,
@@ -57,7 +57,7 @@ pub struct Figures {
     pub inputs: AtomicU64,
 }
 
-/// Posts to the engine.
+/// A handle that posts inputs to the engine.
 #[derive(Debug, Clone)]
 pub struct Engine {
     pub(crate) shards: Arc<[mpsc::UnboundedSender<Command>]>,
@@ -72,12 +72,12 @@ pub struct Engine {
 #[derive(Debug)]
 pub struct Inputs(pub(crate) Vec<mpsc::UnboundedReceiver<Command>>);
 
-/// A handle before there is an engine, so that others can be built with it.
+/// Creates the handle before the engine starts, so that other components can be built with it.
 pub fn channel(shards: usize) -> (Engine, Inputs) {
     let (senders, receivers): (Vec<_>, _) = (0..shards).map(|_| mpsc::unbounded_channel()).unzip();
     let engine = Engine {
         shards: senders.into(),
-        // Higher in every life of the process: a session that registers anew must not lose against its old entry.
+        // Grows across restarts, so that a new registration supersedes the session's old entry.
         generations: Arc::new(AtomicU64::new(u64::try_from(clock::wall_ms()).unwrap_or(1) << 20)),
         ledger: Arc::default(),
         figures: Arc::default(),
@@ -123,7 +123,7 @@ impl Engine {
         self.ledger.get()?.lock().lossless_since(now)
     }
 
-    /// A session submits a message.
+    /// Queues a session's message.
     pub fn submit(&self, session: SessionId, submission: Submission, trace: Option<TraceContext>) {
         self.announce(&submission, trace);
         self.post_traced(Input::Submit(session, submission), trace);
@@ -152,7 +152,8 @@ impl Engine {
         }
     }
 
-    /// Submits what no session sends, and waits for its outcome. It goes on when nobody waits any more.
+    /// Submits an event that has no sending session, and waits for its outcome. Dropping the future does not cancel the
+    /// submission.
     #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
         let (session, (reply, outcome)) = (random::session_id(), oneshot::channel());
@@ -162,17 +163,15 @@ impl Engine {
         outcome.await.ok()
     }
 
-    /// A session logged in.
     pub fn session_opened(&self, registration: Registration) {
         self.post(Input::SessionOpened(registration));
     }
 
-    /// A session ended.
     pub fn session_closed(&self, session: SessionId) {
         self.post(Input::SessionClosed(session));
     }
 
-    /// A number for a new registration, higher than all before.
+    /// Returns the generation for a new registration, higher than all earlier ones.
     pub fn next_generation(&self) -> Generation {
         Generation(self.generations.fetch_add(1, Ordering::Relaxed))
     }

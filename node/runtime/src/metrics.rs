@@ -1,4 +1,4 @@
-//! The instruments of the node, made once; names and units are in `tim_telemetry::names`.
+//! The node's metric instruments. Their names and units are in `tim_telemetry::names`.
 
 mod unconfirmed;
 
@@ -13,7 +13,6 @@ use tim_core::id::DatabaseName;
 use tim_telemetry::{Counter, Histogram, KeyValue, attribute, counter, histogram, names};
 use tokio::time::Instant;
 
-/// What is counted and timed while messages pass.
 #[derive(Debug)]
 pub struct Metrics {
     pub login_duration: Histogram,
@@ -46,7 +45,7 @@ pub struct Metrics {
     pub commit_batch_size: Histogram,
     pub lookup_duration: Histogram,
     pub repair_duration: Histogram,
-    /// Messages answered as stored, from the frame to its answer.
+    /// Recently acknowledged messages, with the latency from frame to acknowledgement.
     pub recent: Recent,
     /// The number of those messages since the start.
     pub stored: AtomicU64,
@@ -103,7 +102,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// An entry was stored.
+    /// Counts a stored entry.
     pub fn accepted(&self, operation: Operation) {
         match operation {
             Operation::Room(_) => self.accepted.add(1, &self.room),
@@ -114,12 +113,12 @@ impl Metrics {
         }
     }
 
-    /// Nothing is left of an account.
+    /// Counts a completed account deletion.
     pub fn account_deleted(&self) {
         self.accounts_deleted.add(1, &[]);
     }
 
-    /// A message that came `since` was answered as stored.
+    /// Records the acknowledgement of a stored message that arrived at `since`.
     pub fn acknowledged(&self, since: Instant) {
         let now = Instant::now();
         let took = now.saturating_duration_since(since);
@@ -128,7 +127,7 @@ impl Metrics {
         self.stored.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A group commit has succeeded.
+    /// Records a successful group commit.
     pub fn committed(&self, database: &DatabaseName, took: Duration) {
         let now = Instant::now();
         let known = self.commits.read().get(database).cloned();
@@ -140,24 +139,24 @@ impl Metrics {
         recent.record(took, now);
     }
 
-    /// The group commits of the last seconds.
+    /// Returns the rate and latency of a database's recent group commits.
     pub fn commits(&self, database: &DatabaseName, now: Instant) -> RecentFigures {
         let recent = self.commits.read().get(database).cloned();
         recent.map_or_else(RecentFigures::default, |recent| recent.figures(now))
     }
 
-    /// A client was refused something by the limit under that key of the configuration.
+    /// Counts a request that the limit with this configuration key rejected.
     pub fn limit_reached(&self, key: &'static str) {
         self.limit_refused.add(1, &[attribute(&names::LIMIT_NAME, key)]);
     }
 
-    /// A password was decided on.
+    /// Counts a password check.
     pub fn password_checked(&self, source: &'static str) {
         self.passwords_checked
             .add(1, &[attribute(&names::PASSWORD_SOURCE, source)]);
     }
 
-    /// A request of command 98 that arrived at `since` was answered, with an error or without.
+    /// Records the response to a command 98 request that arrived at `since`.
     pub fn request_answered(&self, op: &'static str, since: Instant, error_type: Option<&'static str>) {
         let mut attributes = vec![attribute(&names::REQUEST_OP, op)];
         attributes.extend(error_type.map(|error_type| attribute(&names::ERROR_TYPE, error_type)));
@@ -165,7 +164,7 @@ impl Metrics {
             .record(since.elapsed().as_secs_f64(), &attributes);
     }
 
-    /// An administrator was answered, or refused for a cause.
+    /// Counts an admin API request. `cause` is set if it was rejected.
     pub fn administered(&self, operation: &'static str, cause: Option<&'static str>) {
         let operation = attribute(&names::ADMIN_OPERATION, operation);
         match cause {
@@ -185,13 +184,13 @@ impl Metrics {
         self.client_events.add(count, &labels);
     }
 
-    /// Events were accepted by a webhook, or given up.
+    /// Counts webhook events that were delivered or dropped.
     pub fn webhook_events(&self, count: u64, outcome: &'static str) {
         self.webhook_events
             .add(count, &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
     }
 
-    /// A webhook has answered, or not.
+    /// Records the latency and outcome of a webhook request.
     pub fn webhook_request(&self, took: Duration, outcome: &'static str) {
         self.webhook_duration
             .record(took.as_secs_f64(), &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
@@ -227,7 +226,7 @@ impl Metrics {
             .record(delay.as_secs_f64(), &[attribute(&names::PUSH_PROVIDER, provider)]);
     }
 
-    /// A message was refused with a wire code.
+    /// Counts a rejected message.
     pub fn rejected_with(&self, error_type: &'static str) {
         self.rejected.add(1, &[attribute(&names::ERROR_TYPE, error_type)]);
         // The errors of the alert TimMessageErrors.

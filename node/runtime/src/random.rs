@@ -1,4 +1,4 @@
-//! Random numbers for the pure cores, which have none of their own.
+//! Random numbers for the state machines, which have no source of their own.
 
 use rand::Rng;
 use tim_core::id::{MessageKey, SessionId};
@@ -15,8 +15,8 @@ pub fn bytes<const LENGTH: usize>() -> [u8; LENGTH] {
     bytes
 }
 
-/// The identity of a new message: the millisecond in front, as in a UUID of version 7, so that the databases' index over
-/// these keys grows at its end instead of everywhere; the rest is random.
+/// Returns the key for a new message: a millisecond timestamp followed by random bytes, as in UUID version 7, so that
+/// inserts go to the end of the database index.
 pub fn message_key() -> MessageKey {
     let mut key: [u8; 16] = bytes();
     let [_, _, time @ ..] = crate::clock::wall_ms().to_be_bytes();
@@ -26,12 +26,12 @@ pub fn message_key() -> MessageKey {
     MessageKey(key)
 }
 
-/// The identity of a new session; never zero.
+/// Returns a random session ID, never zero.
 pub fn session_id() -> SessionId {
     SessionId(number().max(1))
 }
 
-/// A wait between half and one and a half of `middle_ms`, so that many do not act at once.
+/// Returns a random delay between 0.5 and 1.5 times `middle_ms`.
 pub fn jittered_ms(middle_ms: u64) -> u64 {
     middle_ms / 2 + rand::rng().random_range(0..=middle_ms)
 }

@@ -1,38 +1,36 @@
-//! What has passed in the last seconds: the figures that people see in `tim status`. Telemetry has the same events over the
-//! whole life of the node, which says little about now.
+//! Rates and latencies over the last few seconds, for `tim status`. The exported metrics are cumulative, so they say
+//! little about the current load.
 
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The window, in seconds.
 const WINDOW_SECONDS: u64 = 10;
 /// Durations outside this range count as its nearest end.
 const SHORTEST_MICROS: u64 = 100;
 const LONGEST_MICROS: u64 = 60_000_000;
 
-/// The figures of the window.
+/// Statistics over the window.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct RecentFigures {
-    /// How many there were, per second.
     pub per_second: f64,
-    /// The time that 99 of 100 of them took at most; nothing if there were none.
+    /// `None` if there were no events.
     pub p99_milliseconds: Option<f64>,
 }
 
-/// One second.
+/// The events of one second.
 #[derive(Debug)]
 struct Second {
     number: u64,
     micros: Histogram<u32>,
 }
 
-/// Counts over the window; two instants of one second fall into one cell, older cells are overwritten.
+/// A sliding window: a ring with one bucket per second.
 #[derive(Debug)]
 pub struct Recent {
     since: Instant,
-    // One more than the window: the second that is under way is not counted.
+    // One more than the window, because the current second is not counted.
     seconds: Mutex<[Second; WINDOW_SECONDS as usize + 1]>,
 }
 
@@ -48,7 +46,7 @@ impl Recent {
         }
     }
 
-    /// One more, which took so long.
+    /// Records one event and its latency.
     pub fn record(&self, took: Duration, now: Instant) {
         let number = self.number(now);
         let mut seconds = self.seconds.lock();
@@ -65,7 +63,7 @@ impl Recent {
             .saturating_record(micros.clamp(SHORTEST_MICROS, LONGEST_MICROS));
     }
 
-    /// The figures of the last whole seconds; of fewer while the node is young.
+    /// Returns the statistics of the last complete seconds. The window is shorter just after startup.
     pub fn figures(&self, now: Instant) -> RecentFigures {
         let present = self.number(now);
         let span = present.min(WINDOW_SECONDS);
@@ -121,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_is_forgotten_and_its_cells_are_used_again() {
+    fn old_buckets_expire_and_are_reused() {
         let start = Instant::now();
         let recent = Recent::new(start);
         recent.record(Duration::from_millis(1), start);
@@ -131,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_second_under_way_is_not_counted() {
+    fn current_second_is_not_counted() {
         let start = Instant::now();
         let recent = Recent::new(start);
         recent.record(Duration::from_millis(1), later(start, 1_200));

@@ -28,7 +28,7 @@ use tim_core::view::View;
 use tim_wire::IdScheme;
 use tokio::sync::watch;
 
-/// Where the node listens, ports filled in.
+/// The node's listening addresses, with their actual ports.
 #[derive(Debug, Clone, Copy)]
 pub struct Addresses {
     pub client: SocketAddr,
@@ -62,7 +62,7 @@ pub struct Handles {
     pub name: NodeName,
     pub addresses: Addresses,
     pub ids: IdScheme,
-    /// Which classes of devices share a cursor.
+    /// The device classes that share a cursor.
     pub session_cursors: CursorSets,
     pub board: Arc<Board>,
     pub metrics: Arc<Metrics>,
@@ -80,7 +80,7 @@ pub struct Handles {
     pub takes_logins: AtomicBool,
 }
 
-/// The number that stands for this node in answers to clients (`t`).
+/// Returns the number that identifies a node in responses to clients (field `t`).
 pub fn server_mark(name: &NodeName) -> i32 {
     let [first, second, third, fourth, ..] = placement::hash(name.as_bytes()).to_be_bytes();
     i32::from_be_bytes([first, second, third, fourth])
@@ -96,7 +96,8 @@ impl std::fmt::Debug for Runtime {
 }
 
 impl Runtime {
-    /// Whether a new login is taken; not while the node starts or leaves, or while its data centre is catching up.
+    /// Returns whether new logins are accepted. They are not while the node starts or leaves, or while its data centre
+    /// is catching up.
     pub fn takes_logins(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
         self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
@@ -107,7 +108,7 @@ impl Runtime {
         placement::best(key, &self.view.load()).is_some_and(|best| best.name == self.name)
     }
 
-    /// What this node says of itself to the others.
+    /// Returns the state that this node gossips about itself.
     pub fn state(&self) -> MemberState {
         self.members
             .borrow()
@@ -136,20 +137,22 @@ impl Runtime {
         self.engine.session_closed(session);
     }
 
-    /// Where the sessions of an account are, by the shard's primary; nobody when it cannot be asked.
+    /// Returns an account's sessions according to its presence primary, or none if the primary is unreachable.
     #[crate::boxed]
     pub async fn look_up(&self, account: &AccountId) -> Vec<SessionEntry> {
         let mut found = self.look_up_all(vec![account.clone()]).await;
         found.pop().map(|(_, sessions)| sessions).unwrap_or_default()
     }
 
-    /// Whether an account certainly has no session: a primary that cannot be asked, or is not sure, is no proof.
+    /// Returns whether the account's presence primary confirms that it is offline. Returns false if the primary is
+    /// unreachable or unsure.
     #[crate::boxed]
     pub async fn is_absent(&self, account: &AccountId) -> bool {
         !self.absent_among(vec![account.clone()]).await.is_empty()
     }
 
-    /// Those of which that is certain.
+    /// Returns the accounts that their presence primary confirms as offline. Omits accounts whose primary is
+    /// unreachable or unsure.
     #[crate::boxed]
     pub async fn absent_among(&self, accounts: Vec<AccountId>) -> Vec<AccountId> {
         let found = self.ask_primaries(accounts).await.into_iter();
@@ -157,7 +160,7 @@ impl Runtime {
         absent.map(|(account, _)| account).collect()
     }
 
-    /// Where the sessions of accounts are, as far as their primaries say; in any order.
+    /// Returns the accounts' sessions according to their presence primaries, in any order.
     #[crate::boxed]
     pub async fn look_up_all(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Vec<SessionEntry>)> {
         let found = self.ask_primaries(accounts).await.into_iter();
@@ -168,7 +171,7 @@ impl Runtime {
         sessions.collect()
     }
 
-    /// One question per primary; nothing from one that cannot be asked.
+    /// Sends one lookup to each primary. The accounts of an unreachable primary get `None`.
     async fn ask_primaries(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Option<Lookup>)> {
         let view = self.view.load_full();
         let mut found = Vec::with_capacity(accounts.len());
@@ -192,7 +195,7 @@ impl Runtime {
         found
     }
 
-    /// Tells the primary of an account that sessions of it have ended; what is posted after it comes after it.
+    /// Unregisters ended sessions at the account's presence primary, and waits, so that later requests see the change.
     #[crate::boxed]
     pub async fn forget_sessions(&self, account: &AccountId, registrations: Vec<Registration>) {
         let view = self.view.load_full();
@@ -206,7 +209,7 @@ impl Runtime {
         }
     }
 
-    /// Logs out a session of this data centre: its client is told not to reconnect. It does not wait for that.
+    /// Logs out a session of this data centre without waiting. Its client is instructed not to reconnect.
     pub fn log_out_session(&self, entry: &SessionEntry) {
         if entry.node == self.name {
             let _ = self.sessions.post(entry.session, Input::LogOut);
@@ -216,8 +219,8 @@ impl Runtime {
         }
     }
 
-    /// Sends what is not stored to sessions wherever they are, but for those named: once to each node. Who has ended misses
-    /// it; nothing is owed.
+    /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node. Delivery is
+    /// best effort.
     pub fn relay(&self, to: &Whereabouts, without: &[SessionId], relayed: &Arc<Relayed>) {
         for (node, sessions) in to.by_node() {
             let sessions = sessions.iter().filter(|session| !without.contains(session));

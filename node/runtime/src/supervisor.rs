@@ -1,4 +1,4 @@
-//! Tasks of the process: none ends unseen, all end in bounded time.
+//! Supervises the process's tasks: detects a task that ends early, and stops all of them in bounded time.
 
 use futures::future::BoxFuture;
 use std::future::Future;
@@ -6,23 +6,22 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Tells a task that the process stops.
+/// Notifies a task of shutdown.
 #[derive(Debug, Clone)]
 pub struct Stop(CancellationToken);
 
 impl Stop {
-    /// Returns when the process stops.
+    /// Waits for shutdown.
     pub async fn stopped(&mut self) {
         self.0.cancelled().await;
     }
 
-    /// The token, for libraries that want one.
+    /// Returns the underlying token, for libraries that take one.
     pub fn token(&self) -> CancellationToken {
         self.0.clone()
     }
 }
 
-/// Runs the process' tasks.
 #[derive(Debug, Default)]
 pub struct Supervisor {
     stop: CancellationToken,
@@ -30,12 +29,12 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// A handle by which tasks learn that the process stops.
+    /// Returns a handle that notifies a task of shutdown.
     pub fn stop(&self) -> Stop {
         Stop(self.stop.clone())
     }
 
-    /// Runs a task that is cut off when the process stops. One that ends before is a fault and stops the process.
+    /// Spawns a task that is cancelled at shutdown. If it ends earlier, that is a fault and stops the process.
     pub fn run(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
         let task: BoxFuture<'static, ()> = Box::pin(task);
@@ -44,7 +43,7 @@ impl Supervisor {
         });
     }
 
-    /// As [`Supervisor::run`], for a task that looks for the stop itself and then ends in its own way.
+    /// As [`Supervisor::run`], for a task that watches for shutdown itself and ends gracefully.
     pub fn run_to_its_end(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn(name, Box::pin(task));
     }
@@ -57,7 +56,7 @@ impl Supervisor {
         });
     }
 
-    /// Waits until a task has ended, which none should; says which.
+    /// Waits until a task ends, which none should, and describes which one.
     #[crate::boxed]
     pub async fn watch(&mut self) -> String {
         match self.tasks.join_next().await {
@@ -67,7 +66,7 @@ impl Supervisor {
         }
     }
 
-    /// Stops all tasks; those that do not end within the limit are cut off.
+    /// Stops all tasks, and aborts those that do not end within `limit`.
     #[crate::boxed]
     pub async fn end(mut self, limit: Duration) {
         self.stop.cancel();

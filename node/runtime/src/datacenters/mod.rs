@@ -162,7 +162,7 @@ impl DataCenters {
         }
     }
 
-    /// Records what a database owes a peer. Pass `None` when this node is no longer its gateway.
+    /// Records a database's replication backlog for a peer. Pass `None` when this node stops being its gateway.
     pub fn report_backlog(&self, peer: DataCenterNumber, database: &DatabaseName, backlog: Option<Backlog>) {
         self.update(peer, false, |peer| match backlog {
             Some(backlog) => drop(peer.backlogs.insert(database.clone(), backlog)),
@@ -185,7 +185,7 @@ impl DataCenters {
         });
     }
 
-    /// How far this node has come with retiring a peer.
+    /// Returns this node's progress in retiring a peer. @182xxxx -
     pub fn retirement(&self, peer: DataCenterNumber) -> Retirement {
         let peers = self.peers.borrow();
         peers.get(&peer).map(|peer| peer.retirement).unwrap_or_default()

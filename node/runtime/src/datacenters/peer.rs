@@ -9,15 +9,15 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tonic::transport::Channel;
 
-/// A peer is behind when a change has been owed for longer.
+/// A peer is behind when its oldest unreplicated change is older than this.
 const BEHIND_AFTER: Duration = Duration::from_secs(10);
 /// A larger difference between the clocks is reported.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(5);
 
-/// What one database owes one peer.
+/// The changes that one database has yet to replicate to one peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// Owed rows.
+    /// Rows that are not replicated yet.
     pub owed: u64,
     /// Age of the oldest one.
     pub oldest: Duration,

@@ -5,7 +5,7 @@ use tim_core::id::DataCenterNumber;
 /// Chosen at random by the first data centre, and shared by all that join it.
 pub type DeploymentId = [u8; 16];
 
-/// How far a data centre has got.
+/// A data centre's stage in joining a deployment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Phase {
     /// Has not founded or joined a deployment, and behaves like a single cluster.
@@ -34,7 +34,7 @@ impl Phase {
     }
 }
 
-/// A data centre.
+/// A data centre of the deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub name: String,

@@ -25,7 +25,7 @@ use tim_core::presence::{Departure, DeviceLimits, Registration};
 use tim_core::view::View;
 use tokio::task::JoinSet;
 
-/// What the engine works with.
+/// The engine's dependencies.
 #[derive(Debug)]
 pub struct Parts {
     pub name: NodeName,
@@ -34,19 +34,19 @@ pub struct Parts {
     pub sessions: Arc<SessionTable>,
     pub databases: Arc<Databases>,
     pub peers: Arc<Peers>,
-    /// Is told of accounts that have gone.
+    /// Is notified when accounts go offline or return.
     pub comings: Arc<dyn Departures>,
     pub metrics: Arc<Metrics>,
     pub limits: tim_config::Limits,
     pub devices: DeviceLimits,
-    /// Which classes of devices share a cursor.
+    /// The device classes that share a cursor.
     pub cursor_sets: CursorSets,
     pub need_map: Arc<tokio::sync::Notify>,
     /// `None` with the embedded presence store.
     pub redis: Option<RedisPresence>,
 }
 
-/// Receives what the presence shards detect about accounts.
+/// Receives the presence changes that the presence shards detect.
 pub trait Departures: std::fmt::Debug + Send + Sync {
     /// The accounts have had no session for a while.
     fn gone(&self, departures: Vec<Departure>);

@@ -1,4 +1,4 @@
-//! The spans of sampled messages inside the engine. Nearly all messages are not sampled: then nothing here is touched.
+//! The spans of sampled messages inside the engine. Unsampled messages, which are nearly all, leave no state here.
 
 use crate::session::Traces;
 use std::collections::HashMap;
@@ -8,19 +8,19 @@ use tim_core::id::{DatabaseName, MessageKey};
 use tim_core::time::Moment;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 
-/// A trace that nobody ended after so long has lost its message; its spans are closed.
+/// A trace that is still open after this long has lost its message, and its spans are closed.
 const KEPT_MS: u64 = 60_000;
 /// How often entries of that age are removed.
 const SWEEP_INTERVAL_MS: u64 = 100;
-/// Sampled messages under way; more are not followed.
+/// Maximum number of sampled messages in flight. Further ones are not traced.
 const FOLLOWED_MAX: usize = 4_096;
 
 /// Spans and contexts by message.
 #[derive(Debug, Default)]
 pub(super) struct Traced {
-    /// At the session's node: from the submission to the outcome, and whether the home is remote.
+    /// On the session's node: the span from submission to outcome, its start, and whether the home is remote.
     appends: HashMap<MessageKey, (Span, Moment, bool)>,
-    /// At the home: where commit, look-up and delivery hang.
+    /// At the home: the parent of the commit, lookup and delivery spans.
     homes: HashMap<MessageKey, AtHome>,
     /// When old entries were last removed.
     swept: Moment,
@@ -41,7 +41,7 @@ pub(super) struct CommitSpans {
 }
 
 impl Traced {
-    /// A session submits a message of a trace.
+    /// Starts the span of a session's submission, if it is sampled.
     pub(super) fn submitted(&mut self, key: MessageKey, trace: Option<TraceContext>) {
         if trace.is_none() || self.appends.len() >= FOLLOWED_MAX {
             return;
@@ -52,7 +52,7 @@ impl Traced {
         self.appends.insert(key, (span, crate::clock::now(), false));
     }
 
-    /// A peer's message of a trace arrives at this home.
+    /// Records the trace context of a message that arrives at this home.
     pub(super) fn arrived(&mut self, key: MessageKey, trace: Option<TraceContext>) {
         let Some(context) = trace else { return };
         if self.homes.len() < FOLLOWED_MAX {
@@ -67,7 +67,7 @@ impl Traced {
         }
     }
 
-    /// The home is another node; what travels with the message.
+    /// Marks the message's home as remote, and returns the trace context to send with it.
     pub(super) fn at_remote_home(&mut self, key: MessageKey) -> Traces {
         let Some((span, _, remote)) = self.appends.get_mut(&key) else {
             return Vec::new();
@@ -77,7 +77,7 @@ impl Traced {
         Vec::from_iter(span.context().map(|context| (key, context)))
     }
 
-    /// The message has an outcome.
+    /// Ends the span of a submission.
     pub(super) fn outcome(&mut self, key: MessageKey) {
         if !self.appends.is_empty()
             && let Some((mut span, _, remote)) = self.appends.remove(&key)
@@ -86,7 +86,7 @@ impl Traced {
         }
     }
 
-    /// A transaction begins: one span, in the trace of its first sampled message, linked to the others.
+    /// Starts a transaction's span in the trace of its first sampled message, with links to the others.
     pub(super) fn committing(
         &self,
         database: &DatabaseName,
@@ -120,7 +120,7 @@ impl Traced {
         }
     }
 
-    /// The recipients of what became durable are looked for.
+    /// Starts the spans for looking up the recipients of committed messages.
     pub(super) fn looking_up(&mut self, committed: &[Committed]) {
         if self.homes.is_empty() {
             return;
@@ -132,7 +132,7 @@ impl Traced {
         }
     }
 
-    /// Entries are sent on; what travels with them.
+    /// Returns the trace contexts to send with the pushes.
     pub(super) fn sending(&mut self, pushes: &[Push]) -> Traces {
         if self.homes.is_empty() {
             return Vec::new();
@@ -155,7 +155,7 @@ impl Traced {
         traces
     }
 
-    /// Forgets what has waited too long.
+    /// Removes entries older than [`KEPT_MS`].
     pub(super) fn forget_old(&mut self, now: Moment) {
         if now.since_ms(self.swept) < SWEEP_INTERVAL_MS {
             return;

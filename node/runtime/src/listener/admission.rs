@@ -1,7 +1,7 @@
-//! How many connections the node takes, as places that are given back by dropping them.
+//! Connection limits, as permits that are released on drop.
 //!
-//! Places of connections without a login are given to whoever comes last: where all are taken, the stranger that came
-//! first yields. Silent ones can so keep nobody out. Who is being answered about a login yields to nobody.
+//! At the limit for unauthenticated connections, a new one evicts the oldest, so idle connections cannot lock clients
+//! out. A connection whose login is being processed is never evicted.
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
@@ -11,16 +11,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use tim_config::Limits;
 
-/// So many connections beyond the limit are kept for a moment, to be told that they are too many.
+/// How many connections beyond the limit are kept briefly, so that they can receive a rejection.
 const TURNED_AWAY_MAX: u32 = 1_000;
 
 /// Counts connections against their limits.
 #[derive(Debug)]
 pub struct Admission {
     connections: Counted,
-    /// Beyond those.
+    /// Connections beyond that limit, which are being rejected.
     turned_away: Counted,
-    /// Of those and of HTTP connections the ones that nobody has logged in on.
+    /// Unauthenticated connections, both WebSocket and HTTP.
     strangers: Arc<Strangers>,
 }
 
@@ -30,7 +30,7 @@ struct Counted {
     most: usize,
 }
 
-/// One place; dropping it gives it back.
+/// A permit for one connection, released on drop.
 #[derive(Debug)]
 pub struct Place(Arc<AtomicUsize>);
 
@@ -50,12 +50,12 @@ impl Counted {
 
     fn take(&self) -> Option<Place> {
         let place = Place(Arc::clone(&self.taken));
-        // Counted first: two at once must not both take the last place.
+        // Increment first, so that two concurrent callers cannot both get the last permit.
         (self.taken.fetch_add(1, Ordering::Relaxed) < self.most).then_some(place)
     }
 }
 
-/// Connections before their login.
+/// The unauthenticated connections.
 #[derive(Debug)]
 struct Strangers {
     most: usize,
@@ -65,13 +65,13 @@ struct Strangers {
 #[derive(Debug, Default)]
 struct Line {
     next: u64,
-    /// Those that would yield, by the number that each got when it came.
+    /// Evictable connections, by arrival number.
     waiting: BTreeMap<u64, Arc<Call>>,
-    /// How many more there are, that do not yield.
+    /// The number of connections that are exempt from eviction because their login is being processed.
     busy: usize,
 }
 
-/// How a connection hears that its place, or its memory, is another's.
+/// Signals a connection that it is evicted, to free its permit or its memory.
 #[derive(Debug, Default)]
 pub struct Call {
     to_go: AtomicBool,
@@ -79,13 +79,13 @@ pub struct Call {
 }
 
 impl Call {
-    /// It has to go.
+    /// Evicts the connection.
     pub fn to_go(&self) {
         self.to_go.store(true, Ordering::Release);
         self.waker.wake();
     }
 
-    /// Ready when it has to go.
+    /// Ready once the connection is evicted.
     pub fn poll(&self, context: &Context<'_>) -> Poll<()> {
         self.waker.register(context.waker());
         if self.to_go.load(Ordering::Acquire) {
@@ -96,7 +96,7 @@ impl Call {
     }
 }
 
-/// The place of one stranger.
+/// The permit of one unauthenticated connection.
 #[derive(Debug)]
 pub struct StrangerPlace {
     strangers: Arc<Strangers>,
@@ -105,11 +105,11 @@ pub struct StrangerPlace {
     is_busy: bool,
 }
 
-/// What a newcomer gets.
+/// The result of admitting a new connection.
 #[derive(Debug)]
 pub struct Admitted {
     pub place: StrangerPlace,
-    /// Another has lost its place for it.
+    /// An older connection was evicted to make room.
     pub another_yields: bool,
 }
 
@@ -141,7 +141,7 @@ impl Strangers {
 }
 
 impl StrangerPlace {
-    /// The stranger is being answered about a login, or is not any more. It keeps its turn.
+    /// Exempts the connection from eviction while its login is processed. It keeps its position in the eviction order.
     pub fn set_busy(&mut self, busy: bool) {
         let mut line = self.strangers.line.lock();
         if busy && line.waiting.remove(&self.number).is_some() {
@@ -154,7 +154,7 @@ impl StrangerPlace {
         }
     }
 
-    /// Ready when the place is another's.
+    /// Ready once the connection is evicted.
     pub fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         self.call.poll(context)
     }
@@ -166,7 +166,7 @@ impl Drop for StrangerPlace {
         if self.is_busy {
             line.busy -= 1;
         } else {
-            // It is another's already where this finds nothing.
+            // An evicted connection has no entry.
             line.waiting.remove(&self.number);
         }
     }
@@ -184,23 +184,23 @@ impl Admission {
         }
     }
 
-    /// A place for one WebSocket connection, if there is one.
+    /// Returns a permit for one WebSocket connection, or `None` at the limit.
     pub fn connection(&self) -> Option<Place> {
         self.connections.take()
     }
 
-    /// A place for one that finds none of those and is turned away.
+    /// Returns a permit for a connection beyond the limit, which is kept only to be rejected.
     pub fn turned_away(&self) -> Option<Place> {
         self.turned_away.take()
     }
 
-    /// A place for a connection before its login, at the cost of the one that came first where all are taken; none while
-    /// all that have one are being answered.
+    /// Returns a permit for an unauthenticated connection, evicting the oldest at the limit. Returns `None` if every
+    /// permit belongs to a login in progress.
     pub fn stranger(&self) -> Option<Admitted> {
         self.strangers.admit()
     }
 
-    /// How many WebSocket connections there are.
+    /// Returns the number of WebSocket connections.
     pub fn taken(&self) -> usize {
         self.connections.taken.load(Ordering::Relaxed)
     }
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_node_takes_nobody_until_somebody_leaves() {
+    fn connection_limit_holds_until_one_closes() {
         let admission = admission();
         let (one, two) = (admission.connection(), admission.connection());
         assert!(one.is_some() && two.is_some());
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stranger_that_came_first_yields() {
+    fn oldest_unauthenticated_connection_is_evicted() {
         let admission = admission();
         let one = admission.stranger().unwrap();
         let two = admission.stranger().unwrap();
@@ -245,7 +245,7 @@ mod tests {
         let three = admission.stranger().unwrap();
         assert!(three.another_yields);
         assert!(has_to_go(&one.place) && !has_to_go(&two.place) && !has_to_go(&three.place));
-        // Its place is another's: that it goes frees none.
+        // It is evicted already, so dropping it frees no permit.
         drop(one);
         assert!(admission.stranger().unwrap().another_yields);
         assert!(has_to_go(&two.place));
@@ -254,14 +254,14 @@ mod tests {
     }
 
     #[test]
-    fn who_is_being_answered_yields_to_nobody_and_keeps_its_turn() {
+    fn login_in_progress_is_not_evicted_and_keeps_its_position() {
         let admission = admission();
         let mut one = admission.stranger().unwrap().place;
         let mut two = admission.stranger().unwrap().place;
         one.set_busy(true);
         let mut three = admission.stranger().unwrap().place;
         assert!(!has_to_go(&one) && has_to_go(&two));
-        // Too late.
+        // It is evicted already.
         two.set_busy(true);
         three.set_busy(true);
         assert!(admission.stranger().is_none(), "all are being answered");

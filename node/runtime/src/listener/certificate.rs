@@ -1,8 +1,7 @@
-//! TLS of the listeners for clients and people: with a certificate that others have issued, from files that are followed
-//! while the node runs, or else with the node's own.
+//! TLS for the client, admin and server API listeners. Each serves a configured certificate, whose files are reloaded
+//! while the node runs, or else the node's own.
 //!
-//! What was shown last stays until there is something better: a file that is missing, half written or out of date takes
-//! nothing away. Connections that stand are not touched.
+//! A missing, half-written or expired file leaves the previous certificate in use. Open connections are not affected.
 
 use super::TlsSource;
 use crate::board::{Board, Effect, Place};
@@ -17,14 +16,14 @@ use tim_config::{CertificateFiles, Listeners};
 use tim_telemetry::{Gauge, attribute, gauge, names};
 use tokio::sync::watch;
 
-/// Looks in a row that have to fail before it is told, while there is something to show: certificate and key are written
-/// one after the other.
+/// Consecutive failed reloads before the failure is reported, while a certificate is loaded. The certificate and the
+/// key are not written at the same instant.
 const FAILURES_TOLD: u32 = 2;
 
-/// The listener that clients are kept away from while there is no certificate to show them.
+/// The listener whose missing certificate makes the node not ready.
 const CLIENT: &str = "client";
 
-/// TLS of all listeners that speak it; cheap to clone.
+/// The TLS state of all listeners that use TLS. Cheap to clone.
 #[derive(Clone)]
 pub struct ListenersTls {
     pub client: Option<Arc<ListenerTls>>,
@@ -49,17 +48,17 @@ impl ListenersTls {
         }
     }
 
-    /// Those that there are.
+    /// Returns the listeners that use TLS.
     pub fn all(&self) -> impl Iterator<Item = &Arc<ListenerTls>> {
         [&self.client, &self.admin, &self.server_api]
             .into_iter()
             .flatten()
     }
 
-    /// Begins to show certificates, now that the node has its own.
+    /// Starts serving and reloading certificates. Call it once the node's own certificate is loaded.
     pub fn begin(&self, trust: &Trust, interval: Duration, board: &Arc<Board>, supervisor: &mut Supervisor) {
         for listener in self.all() {
-            // Filled once: its content follows the files.
+            // Set only once, because `Trust` reloads its own files.
             let _ = listener.node.set(trust.clone());
             if listener.files.is_some() {
                 let following = Arc::clone(listener).follow(trust.clone(), interval, Arc::clone(board));
@@ -69,11 +68,11 @@ impl ListenersTls {
     }
 }
 
-/// TLS of one listener.
+/// The TLS state of one listener.
 pub struct ListenerTls {
     /// Its section of the configuration, below `listeners`.
     pub section: &'static str,
-    /// Certificate and key that others have issued.
+    /// Paths of the configured certificate and key.
     files: Option<(PathBuf, PathBuf)>,
     /// The node's own certificate, once it has been read.
     node: OnceLock<Trust>,
@@ -81,7 +80,7 @@ pub struct ListenerTls {
     not_after: Gauge,
 }
 
-/// What is shown of the files.
+/// The certificate that was loaded from those files.
 struct Issued {
     certificate: ServerCertificate,
     config: Arc<rustls::ServerConfig>,
@@ -98,28 +97,28 @@ impl ListenerTls {
         }
     }
 
-    /// The certificate that others have issued, if that is shown: its first name, and when it ends in seconds since 1970.
+    /// Returns the first name and the expiry, in Unix seconds, of the configured certificate if it is loaded.
     pub fn issued(&self) -> Option<(String, i64)> {
         let issued = self.issued.borrow();
         let certificate = &issued.as_ref()?.certificate;
         Some((certificate.name().to_owned(), certificate.not_after()))
     }
 
-    /// Returns when there is a certificate that clients believe, where there shall be one.
+    /// Waits until the configured certificate is loaded. Returns at once if none is configured.
     #[crate::boxed]
     pub async fn is_usable(&self) {
         if self.files.is_some() {
-            // The sender is in `self`: it does not end before.
+            // Cannot fail: `self` holds the sender.
             let _ = self.issued.subscribe().wait_for(Option::is_some).await;
         }
     }
 
-    /// Looks at the files again and again, until the process ends.
+    /// Reloads the files periodically until the process ends.
     async fn follow(self: Arc<Self>, trust: Trust, interval: Duration, board: Arc<Board>) {
         let mut failures = 0;
         loop {
             let (listener, trust) = (Arc::clone(&self), trust.clone());
-            // A file may lie on a disk that does not answer. No result: the runtime ends.
+            // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
             if let Ok(looked) = tokio::task::spawn_blocking(move || listener.look(&trust)).await {
                 failures = if looked.is_ok() { 0 } else { failures + 1 };
                 self.tell(looked, failures, &board);
@@ -128,7 +127,7 @@ impl ListenerTls {
         }
     }
 
-    /// Shows what the files hold, if it is new and good.
+    /// Loads the certificate from its files if it has changed and is valid.
     fn look(&self, trust: &Trust) -> Result<(), Report> {
         let Some((certificate, key)) = &self.files else {
             return Ok(());

@@ -1,8 +1,8 @@
-//! What flows over one client's socket, between the socket and the WebSocket library.
+//! A layer between a client's socket and the WebSocket library.
 //!
-//! The library collects frames by itself, in buffers that grow with the largest frame and stay. Here the bytes of a frame that is
-//! not whole are counted; of who has not logged in no more are read than a login needs, and the rest stays in the socket; and large
-//! frames take another way, so that they leave no large buffers behind.
+//! The library assembles frames in buffers that grow to the largest frame and never shrink. This layer counts the bytes
+//! of the incomplete frame, reads no more than a login needs from an unauthenticated client (the rest stays in the
+//! socket), and keeps large frames out of those buffers.
 
 use super::parts::Parts;
 use super::read_ahead::ReadAhead;
@@ -16,18 +16,18 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Frames to a client that are larger are written past the library.
+/// Larger outgoing frames bypass the WebSocket library.
 pub const LARGE_BYTES: usize = 4 << 10;
-/// Of a control frame beside its payload: two bytes and the mask.
+/// Size of a control frame's header: two bytes and the mask.
 const CONTROL_HEADER_BYTES: usize = 6;
-/// First byte of a binary message in one frame.
+/// First byte of an unfragmented binary message.
 const WHOLE_BINARY: u8 = 0x82;
-/// Say that a length of two or of eight bytes follows.
+/// Length markers: the real length follows in two or in eight bytes.
 const LENGTH_OF_TWO_BYTES: u8 = 126;
 const LENGTH_OF_EIGHT_BYTES: u8 = 127;
 
-/// What stands before a large frame. Browsers end a connection on which a length is written longer than it has to be (RFC 6455,
-/// section 5.2).
+/// Encodes the header of a large frame. Browsers close the connection unless the length has its shortest encoding (RFC
+/// 6455, section 5.2).
 fn header(frame_bytes: usize) -> Bytes {
     let mut header = BytesMut::with_capacity(10);
     header.put_u8(WHOLE_BINARY);
@@ -44,21 +44,21 @@ fn header(frame_bytes: usize) -> Bytes {
     header.freeze()
 }
 
-/// What a connection and its socket share.
+/// State shared between a connection and its socket.
 #[derive(Debug)]
 pub struct Flow {
-    /// Largest frame that is taken; 0 while HTTP comes and no frames.
+    /// Maximum frame size; 0 before the WebSocket upgrade.
     frame_bytes_max: AtomicUsize,
     unfinished_bytes: AtomicUsize,
     most_bytes: AtomicUsize,
-    /// Whether the socket has taken something since that was forgotten.
+    /// Whether the socket has accepted bytes since [`Self::forget_progress`].
     has_written: AtomicBool,
-    /// A large frame on its way to the client, ahead of what the library writes.
+    /// A large outgoing frame. It is written before any further output of the library.
     large: Mutex<Option<Box<Chain<Bytes, Bytes>>>>,
 }
 
 impl Default for Flow {
-    /// HTTP, which has limits of its own.
+    /// Starts without a limit, because HTTP has its own.
     fn default() -> Self {
         Self {
             frame_bytes_max: AtomicUsize::new(0),
@@ -71,35 +71,35 @@ impl Default for Flow {
 }
 
 impl Flow {
-    /// Frames of a size come from now on. No more than `most_bytes` may come before one is whole.
+    /// Switches to WebSocket frames of up to `frame_bytes_max`. At most `most_bytes` are read for an incomplete frame.
     pub fn begin_frames(&self, frame_bytes_max: usize, most_bytes: usize) {
         self.most_bytes.store(most_bytes, Ordering::Relaxed);
         self.frame_bytes_max.store(frame_bytes_max, Ordering::Relaxed);
     }
 
-    /// Any number of bytes may come.
+    /// Removes the read limit for incomplete frames.
     pub fn lift(&self) {
         self.most_bytes.store(usize::MAX, Ordering::Relaxed);
     }
 
-    /// A frame is whole.
+    /// Records that a frame is complete.
     pub fn framed(&self) {
         self.unfinished_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// A control frame has gone by; they may come between the parts of another.
+    /// Subtracts a control frame from the count, because it may arrive between the fragments of a message.
     pub fn controlled(&self, payload_bytes: usize) {
         let unfinished = self.unfinished_bytes();
         let left = unfinished.saturating_sub(payload_bytes + CONTROL_HEADER_BYTES);
         self.unfinished_bytes.store(left, Ordering::Relaxed);
     }
 
-    /// What has come of the frame at hand.
+    /// Returns the bytes received of the incomplete frame.
     pub fn unfinished_bytes(&self) -> usize {
         self.unfinished_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the frame at hand can never become whole.
+    /// Returns whether the incomplete frame has reached the read limit, and so can never complete.
     pub fn is_exhausted(&self) -> bool {
         self.left() == 0
     }
@@ -109,17 +109,18 @@ impl Flow {
         most.saturating_sub(self.unfinished_bytes())
     }
 
-    /// Sends a large frame. What was written before has to be flushed; flushing sends it, and whatever is written after it waits.
+    /// Queues a large frame. Earlier output must have been flushed. The next flush sends the frame, and later writes
+    /// wait for it.
     pub fn send(&self, frame: Bytes) {
         *self.large.lock() = Some(Box::new(header(frame.len()).chain(frame)));
     }
 
-    /// What the socket has taken so far proves nothing.
+    /// Resets [`Self::has_progressed`].
     pub fn forget_progress(&self) {
         self.has_written.store(false, Ordering::Relaxed);
     }
 
-    /// Whether the socket has taken something since.
+    /// Returns whether the socket has accepted bytes since [`Self::forget_progress`].
     pub fn has_progressed(&self) -> bool {
         self.has_written.load(Ordering::Relaxed)
     }
@@ -128,20 +129,20 @@ impl Flow {
         self.has_written.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a large frame is on its way.
+    /// Returns whether a large frame is still being written.
     pub fn is_sending(&self) -> bool {
         self.large.lock().is_some()
     }
 }
 
-/// A client's socket, watched.
+/// A client's socket, metered by a [`Flow`].
 #[derive(Debug)]
 pub struct Watched<S> {
     socket: S,
     flow: Arc<Flow>,
-    /// Once frames come.
+    /// Set after the WebSocket upgrade.
     parts: Option<Parts>,
-    /// What goes on next of what was read.
+    /// Bytes that are ready for the library to read.
     ready: Vec<u8>,
     ahead: ReadAhead,
 }
@@ -157,7 +158,7 @@ impl<S> Watched<S> {
         }
     }
 
-    /// Frames come from now on, and the first bytes of them have been read with the request.
+    /// Switches to WebSocket frames. `read` holds the bytes that arrived together with the upgrade request.
     pub fn begin_with(&mut self, read: &[u8]) {
         let frame_bytes_max = self.flow.frame_bytes_max.load(Ordering::Relaxed);
         let mut parts = Parts::of_frames_up_to(frame_bytes_max);
@@ -168,7 +169,7 @@ impl<S> Watched<S> {
             .fetch_add(read.len(), Ordering::Relaxed);
     }
 
-    /// Hands over what is ready; whether there was anything.
+    /// Moves ready bytes into `buffer`, and returns whether there were any.
     fn hand_over(&mut self, buffer: &mut ReadBuf<'_>) -> bool {
         let count = self.ready.len().min(buffer.remaining());
         buffer.put_slice(&self.ready[..count]);
@@ -182,7 +183,8 @@ impl<S> Watched<S> {
 }
 
 impl<S: AsyncRead + Unpin> Watched<S> {
-    /// Reads no more than allowed; how much it was. Never ready where nothing is allowed: the connection sees why.
+    /// Reads up to the limit, and returns the number of bytes. Stays pending at the limit, which the connection detects
+    /// with [`Flow::is_exhausted`].
     fn poll_socket(
         &mut self,
         context: &mut Context<'_>,
@@ -239,7 +241,7 @@ impl<S: AsyncRead + Unpin> Watched<S> {
             if read == 0 || parts.pass(&buffer.filled()[before..]) {
                 return Poll::Ready(Ok(()));
             }
-            // Something of it has to be changed, or is the beginning of a header.
+            // The input has a frame that must be split, or an incomplete header.
             parts.push(&buffer.filled()[before..], &mut self.ready);
             buffer.set_filled(before);
         }

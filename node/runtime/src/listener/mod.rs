@@ -1,6 +1,6 @@
-//! Listening sockets for HTTP and WebSocket, with TLS where the configuration says so.
+//! Listening sockets for HTTP and WebSocket, with TLS if configured.
 //!
-//! Whoever speaks plain HTTP to a TLS port is told so in HTTP, instead of meeting a closed socket.
+//! A plain HTTP request to a TLS port gets an HTTP error that explains the mistake, instead of a closed socket.
 
 mod admission;
 mod certificate;
@@ -41,36 +41,35 @@ use tokio_util::either::Either;
 
 /// How long the headers of a request and a TLS handshake may take.
 const HEADER_LIMIT: Duration = Duration::from_secs(10);
-/// HTTP/1 buffer per connection before it is upgraded; hyper takes no less.
+/// HTTP/1 buffer per connection before the upgrade. This is hyper's minimum.
 const HTTP_BUFFER_BYTES: usize = 8 * 1_024;
-/// The system takes more for a client while it has less than this unsent. What waits longer waits here, where it is counted, and a slow
-/// line shows within a moment that it goes on. Other systems than Linux are not told.
+/// The kernel accepts more data for a client only while less than this is unsent. The rest waits in the node, where it
+/// is counted, and progress on a slow connection shows quickly. Set only on Linux.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 16 << 10;
 /// First byte of a TLS handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// Wait after `accept` failed for want of descriptors, which others must give back first.
+/// Backoff after `accept` fails for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
-/// A client's socket as its connection has it.
+/// A client's socket, with or without TLS.
 pub type ClientStream = Watched<Either<TcpStream, Box<TlsStream<TcpStream>>>>;
 
-/// A socket that is bound and listens.
 #[derive(Debug)]
 pub struct BoundListener {
     listener: TcpListener,
-    /// Where it listens; the port is known now, also when the configuration left it open.
+    /// The bound address, with the actual port if the configured one was 0.
     pub address: SocketAddr,
 }
 
 impl BoundListener {
-    /// The next connection, at once written to when there is something; failures are waited over.
+    /// Returns the next connection, with `TCP_NODELAY` set. Retries after errors.
     #[crate::boxed]
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
         loop {
             match self.listener.accept().await {
                 Ok((socket, remote)) => {
-                    // Small frames are answered at once; without it each waits for the client's delayed acknowledgement.
+                    // Otherwise each small frame waits for the client's delayed ACK.
                     let _ = socket.set_nodelay(true);
                     #[cfg(target_os = "linux")]
                     let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
@@ -89,7 +88,7 @@ impl BoundListener {
 /// Binds a listener.
 ///
 /// # Errors
-/// TIM-N101 with the process that has the port, where the system tells.
+/// TIM-N101, which names the process that holds the port if the system reveals it.
 #[crate::boxed]
 pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundListener> {
     let listener = TcpListener::bind(address)
@@ -99,7 +98,7 @@ pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundLis
     Ok(BoundListener { listener, address })
 }
 
-/// What a failed bind means for the user.
+/// Converts a bind error into a report for the user.
 pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) -> Report {
     if error.kind() == std::io::ErrorKind::AddrInUse {
         let holder = tim_config::port_holder::describe(address.port());
@@ -114,19 +113,19 @@ pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) ->
     )
 }
 
-/// What stands between a socket and the routes.
+/// A listener's proxy, TLS and admission settings.
 #[derive(Clone)]
 pub struct Door {
     /// The proxies that may report client addresses.
     pub proxies: Arc<Proxies>,
-    /// TLS, where the configuration says so.
+    /// `None` for a plain listener.
     pub tls: Option<Arc<dyn TlsSource>>,
-    /// The limit on connections without a login; none on the admin port.
+    /// The limit on unauthenticated connections. The admin port has none.
     pub limited_by: Option<(Arc<Admission>, Arc<Metrics>)>,
 }
 
 impl Door {
-    /// A place for a socket, or nothing where there is no limit; an error when the limit is reached.
+    /// Returns a permit for a new socket, or `None` if the listener has no limit. Fails at the limit.
     fn place(&self) -> Result<Option<StrangerPlace>, Full> {
         let Some((admission, metrics)) = &self.limited_by else {
             return Ok(None);
@@ -142,13 +141,12 @@ impl Door {
     }
 }
 
-/// Who has come in by a socket, for the routes.
+/// Describes an accepted connection to the routes.
 #[derive(Debug, Clone)]
 pub struct Arrival {
     /// The client's address: the socket's peer, or the address that a trusted proxy reports.
     pub remote: SocketAddr,
     peer_is_loopback: bool,
-    /// What flows over the socket.
     pub flow: Arc<Flow>,
     place: Arc<Mutex<Option<StrangerPlace>>>,
 }
@@ -159,12 +157,12 @@ impl Arrival {
         self.peer_is_loopback && self.remote.ip().to_canonical().is_loopback()
     }
 
-    /// The place that the socket has, for a connection that outlives HTTP; without that it goes with the socket.
+    /// Takes the socket's permit, for a connection that outlives HTTP. Otherwise it is released when the socket closes.
     pub fn take_place(&self) -> Option<StrangerPlace> {
         self.place.lock().take()
     }
 
-    /// What keeps the socket from being cut off, until it is dropped.
+    /// Returns a guard that exempts the socket from eviction.
     pub fn busy(&self) -> Busy<'_> {
         self.set_busy(true);
         Busy(self)
@@ -176,7 +174,7 @@ impl Arrival {
         }
     }
 
-    /// Ready when the place is another's and the socket still speaks HTTP.
+    /// Ready once the connection is evicted, unless it has been upgraded.
     fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         let place = self.place.lock();
         place
@@ -185,7 +183,7 @@ impl Arrival {
     }
 }
 
-/// A request by which somebody logs in or registers is being answered.
+/// Exempts a connection from eviction while its login or registration request is processed.
 pub struct Busy<'a>(&'a Arrival);
 
 impl Drop for Busy<'_> {
@@ -194,7 +192,7 @@ impl Drop for Busy<'_> {
     }
 }
 
-/// There are as many connections without a login as the node takes, and all are being answered.
+/// The limit on unauthenticated connections is reached, and none of them can be evicted.
 struct Full;
 
 /// Accepts and serves until the process stops.
@@ -236,13 +234,13 @@ async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router,
     http(stream, arrival, router, door.proxies).await;
 }
 
-/// Gives the present TLS configuration; it changes when certificates do.
+/// Provides the current TLS configuration, which changes with the certificates.
 pub trait TlsSource: Send + Sync + 'static {
-    /// The configuration for a new connection; nothing while there is no certificate yet.
+    /// Returns the configuration for a new connection, or `None` while there is no certificate.
     fn server_config(&self) -> Option<Arc<rustls::ServerConfig>>;
 }
 
-/// Says in one write that there is no room; nobody waits for a stranger.
+/// Rejects a connection with one non-blocking write, so that an unauthenticated client cannot make the node wait.
 fn turn_away(socket: &TcpStream, door: &Door) {
     if door.tls.is_some() {
         return;
@@ -259,19 +257,19 @@ fn turn_away(socket: &TcpStream, door: &Door) {
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
-    // Whoever asked may be gone.
+    // The client may have disconnected.
     let _ = socket.try_write(answer.as_bytes());
 }
 
-/// Serves a socket until it ends or its place is another's: then it is closed at once, so that no more are open than have
-/// places.
+/// Serves a socket until it ends or is evicted. Eviction closes it at once, so that open sockets never outnumber
+/// permits.
 ///
-/// What is served is boxed: a task's memory is aligned so that the system's allocator does not give the place of a large one
-/// that has ended to the next, and each session would leave such a hole behind.
+/// The future is boxed: because of a task's alignment, the system allocator does not reuse the memory of a large
+/// finished task for the next one, so each session would leave a hole.
 async fn until_it_yields(arrival: Arrival, mut served: BoxFuture<'static, ()>) {
     poll_fn(|context| match served.as_mut().poll(context) {
         Poll::Ready(()) => Poll::Ready(()),
-        // Only now: an answer that was just made is written.
+        // Checked last, so that a response that has just become ready is still written.
         Poll::Pending => arrival.poll_yields(context),
     })
     .await;
@@ -298,12 +296,12 @@ async fn plain_http_on_tls(mut socket: TcpStream) {
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{BODY}",
         BODY.len()
     );
-    // Whoever asked may be gone.
+    // The client may have disconnected.
     let _ = socket.write_all(answer.as_bytes()).await;
     let _ = socket.shutdown().await;
 }
 
-/// Serves HTTP on a stream, until it ends or has become something else.
+/// Serves HTTP on a stream until it ends or is upgraded.
 fn http(
     stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
     arrival: Arrival,

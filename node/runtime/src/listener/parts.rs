@@ -1,10 +1,10 @@
-//! Large WebSocket frames of a client, cut into parts while they come in.
+//! Splits a client's large WebSocket frames into fragments as they arrive.
 //!
-//! The WebSocket library keeps the buffer in which it has collected the largest frame of a connection for as long as the connection
-//! lasts: after a message of 8 MiB each idle session would hold as much. A sender may cut a message into frames as it likes, and the
-//! library joins them in memory that it gives back. So it is given large frames as if their sender had cut them.
+//! The WebSocket library keeps the buffer of a connection's largest frame until the connection ends, so after a message
+//! of 8 MiB an idle session would hold 8 MiB. It joins fragments in memory that it does free. Large frames are
+//! therefore passed to it as if the client had fragmented them.
 
-/// Payload of a part. Divisible by four, so that the mask goes on where it was.
+/// Payload size of a fragment. A multiple of four, so that the mask stays aligned.
 pub(super) const PART_BYTES: u64 = 4 << 10;
 /// The longest header: two bytes, a length of eight, a mask of four.
 const HEADER_BYTES_MAX: usize = 14;
@@ -14,20 +14,20 @@ const MASKED: u8 = 0x80;
 const LENGTH_OF_TWO_BYTES: u8 = 126;
 const LENGTH_OF_EIGHT_BYTES: u8 = 127;
 
-/// What is known of the bytes of one client so far.
+/// The splitting state of one client's byte stream.
 #[derive(Debug, Default)]
 pub(super) struct Parts {
-    /// A frame that announces more is not cut: the library refuses it before it comes.
+    /// A larger frame is not split, so that the library rejects it by its header.
     payload_max: u64,
-    /// Payload that is still to come before the next header.
+    /// Payload bytes that remain before the next header.
     payload: u64,
-    /// The beginning of a header, which must be known whole before it goes on.
+    /// An incomplete header, held back until it is complete.
     begun: Vec<u8>,
-    /// The rest of a frame that is being cut.
+    /// The rest of the frame that is being split.
     rest: Option<Box<Rest>>,
 }
 
-/// What of a frame comes behind the part at hand.
+/// The remainder of a frame after the current fragment.
 #[derive(Debug)]
 struct Rest {
     payload: u64,
@@ -35,13 +35,14 @@ struct Rest {
     mask: [u8; 4],
 }
 
-/// A header as it was sent.
+/// A frame header as received.
 struct Header {
     bytes: usize,
     payload: u64,
 }
 
-/// Reads a header; nothing while it is not whole. A frame without a mask is none of a client, and ends its connection elsewhere.
+/// Parses a header, or returns `None` if it is incomplete. An unmasked frame is invalid from a client, and closes the
+/// connection elsewhere.
 fn header(bytes: &[u8]) -> Option<Header> {
     let [_, second, rest @ ..] = bytes else {
         return None;
@@ -57,7 +58,7 @@ fn header(bytes: &[u8]) -> Option<Header> {
 }
 
 impl Parts {
-    /// For frames of so many bytes.
+    /// Creates a splitter for frames of up to `payload_max` bytes.
     pub(super) fn of_frames_up_to(payload_max: usize) -> Self {
         Self {
             payload_max: payload_max as u64,
@@ -65,7 +66,7 @@ impl Parts {
         }
     }
 
-    /// Takes what came next and appends what goes on.
+    /// Consumes `input`, and appends the resulting frames to `output`.
     pub(super) fn push(&mut self, mut input: &[u8], output: &mut Vec<u8>) {
         loop {
             let taken = input
@@ -89,7 +90,8 @@ impl Parts {
         }
     }
 
-    /// Whether bytes may go on as they are, from a header on; they have then. Nearly all do.
+    /// Consumes `input`, which starts at a header, and returns true if it can be forwarded unchanged. This is the
+    /// common case.
     pub(super) fn pass(&mut self, mut input: &[u8]) -> bool {
         if !self.begun.is_empty() {
             return false;
@@ -109,17 +111,17 @@ impl Parts {
         true
     }
 
-    /// How many bytes may come that go on as they are.
+    /// Returns how many of the next bytes can be forwarded unchanged.
     pub(super) fn unchanged(&self) -> usize {
         usize::try_from(self.payload).unwrap_or(usize::MAX)
     }
 
-    /// So many of those have gone on.
+    /// Records that `bytes` of them were forwarded.
     pub(super) fn passed(&mut self, bytes: usize) {
         self.payload -= bytes as u64;
     }
 
-    /// Takes a header, or a piece of one; what is behind it.
+    /// Consumes a header or part of one, and returns the remaining input.
     fn read_header<'a>(&mut self, input: &'a [u8], output: &mut Vec<u8>) -> &'a [u8] {
         let known = self.begun.len();
         let more = input.len().min(HEADER_BYTES_MAX - known);
@@ -149,7 +151,7 @@ impl Parts {
         &input[bytes - known..]
     }
 
-    /// The next part of a frame goes on as a continuation.
+    /// Writes the continuation header of the frame's next fragment.
     fn begin_part(&mut self, output: &mut Vec<u8>) {
         let Some(rest) = &mut self.rest else { return };
         let payload = rest.payload.min(PART_BYTES);
@@ -199,7 +201,7 @@ mod tests {
         frame
     }
 
-    /// The frames of a stream: first byte, and payload without its mask.
+    /// Returns each frame's first byte and unmasked payload.
     fn frames(mut bytes: &[u8]) -> Vec<(u8, Vec<u8>)> {
         let mut frames = Vec::new();
         while !bytes.is_empty() {
@@ -216,7 +218,7 @@ mod tests {
         frames
     }
 
-    /// A frame as it goes on.
+    /// Returns the expected fragments of a frame.
     fn cut(first: u8, payload: &[u8]) -> Vec<(u8, Vec<u8>)> {
         let mut parts: Vec<_> = payload
             .chunks(PART_BYTES as usize)
@@ -228,10 +230,10 @@ mod tests {
     }
 
     #[test]
-    fn large_frames_go_on_in_parts_and_small_ones_as_they_are_however_they_come() {
+    fn only_large_frames_are_split_for_any_read_size() {
         let large: Vec<u8> = (0..200_000_u32).map(|number| number as u8).collect();
         let part = PART_BYTES as usize;
-        // Pings may come between the frames of a message, and a frame of it may be large as well.
+        // Pings may arrive between a message's fragments, and a fragment may itself be large.
         let said = [
             (0x82, &b"small"[..]),
             (0x82, &large),
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_frame_of_a_client_goes_on_as_it_is() {
+    fn invalid_client_frames_pass_unchanged() {
         let without_mask = [0x82, 0x7f, 0, 0, 0, 0, 0, 1, 0, 0];
         let too_long = [0x82, 0xff, 0, 0, 0, 1, 0, 0, 0, 0, 1, 2, 3, 4];
         for header in [&without_mask[..], &too_long] {

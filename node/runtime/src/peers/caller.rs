@@ -4,7 +4,7 @@ use tim_cluster::links::PeerConnection;
 use tim_core::id::NodeName;
 use tonic::{Request, Status};
 
-/// Who calls.
+/// Returns the name of the calling node.
 pub fn caller<T>(request: &Request<T>) -> Result<NodeName, Status> {
     request
         .extensions()

@@ -1,4 +1,4 @@
-//! What [`tim_peer`] does not know: traces.
+//! Adds trace contexts to the conversions of [`tim_peer`].
 
 use super::ToPeer;
 use crate::session::Traces;
@@ -9,7 +9,8 @@ use tim_peer::{deliveries, lanes};
 use tim_proto::peer::v1 as peer;
 use tim_telemetry::TraceContext;
 
-/// Entries in one call, in bytes: half of what a message between nodes may have, and as much as a message of a client.
+/// Maximum bytes of entries in one call: half the limit for a message between nodes, and the size of the largest client
+/// message.
 const DELIVERED_BYTES_AT_ONCE: usize = 8 << 20;
 
 fn to_trace(trace: TraceContext) -> peer::TraceContext {
@@ -46,7 +47,7 @@ pub fn answer(message: ToPeer) -> Option<peer::AppendReply> {
     }
 }
 
-/// Batches, in calls of a size that the other node takes.
+/// Encodes batches as requests that fit the peer's size limit.
 pub fn deliver_requests(batches: Vec<(Vec<Push>, Traces)>) -> Vec<peer::DeliverRequest> {
     let to_traces = |traces: Traces| traces.into_iter().map(|(key, trace)| (key, to_trace(trace)));
     let batches = batches
@@ -56,7 +57,7 @@ pub fn deliver_requests(batches: Vec<(Vec<Push>, Traces)>) -> Vec<peer::DeliverR
     calls.into_iter().map(deliveries::deliver_request).collect()
 }
 
-/// What a peer delivers.
+/// Decodes a peer's deliveries.
 pub fn pushes(request: peer::DeliverRequest) -> Option<(Vec<Push>, Traces)> {
     let (pushes, traces) = deliveries::pushes(request)?;
     let traces = traces

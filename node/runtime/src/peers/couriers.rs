@@ -1,4 +1,4 @@
-//! Carrying deliveries and presence to one peer.
+//! The tasks that send deliveries and presence messages to one peer.
 
 use super::exchange::{Transport, lookup_failed};
 use super::way::Way;
@@ -16,14 +16,14 @@ use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::exchange_request::Request;
 use tokio::sync::mpsc;
 
-/// Deliveries that go in one request.
+/// Maximum deliveries per request.
 const DELIVERIES_AT_ONCE: usize = 256;
-/// After the message that reaches this many bytes nothing more is relayed in one request.
+/// A relay request takes no further message once it has this many bytes.
 const RELAYED_BYTES_AT_ONCE: usize = 2 << 20;
-/// Presence calls to one peer that are under way at once.
+/// Maximum concurrent presence calls to one peer.
 const CALLS_AT_ONCE: usize = 64;
 
-/// Carries deliveries in order, and the lookups that precede them. Everything that waits is written together.
+/// Sends deliveries in order, and the lookups that precede them. Everything queued is written as one batch.
 pub(super) async fn carry_deliveries(
     way: Way,
     mut queue: mpsc::Receiver<ToPeer>,
@@ -55,7 +55,7 @@ pub(super) async fn carry_deliveries(
             }
         }
         let bytes = relayed.iter().map(|(_, relayed)| relayed.content_bytes()).sum();
-        // The receivers look for what they miss by themselves, and the next heartbeat repeats an eviction.
+        // Dropping these is safe: sessions fetch missed entries themselves, and the next heartbeat repeats an eviction.
         if let Some(transport) = &mut transport {
             for request in convert::deliver_requests(delivered) {
                 transport.send(&way.to, Request::Deliver(request)).await;
@@ -70,7 +70,7 @@ pub(super) async fn carry_deliveries(
     }
 }
 
-/// In requests of a size that the other node takes.
+/// Sends transient frames in requests that fit the peer's size limit.
 async fn relay(way: &Way, transport: &mut Transport, mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) {
     while !relayed.is_empty() {
         let mut bytes = 0;
@@ -87,7 +87,7 @@ async fn relay(way: &Way, transport: &mut Transport, mut relayed: Vec<(Vec<Sessi
     }
 }
 
-/// Carries presence, calls side by side.
+/// Sends presence messages as concurrent calls.
 pub(super) async fn carry_presence(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
     let places = Arc::new(tokio::sync::Semaphore::new(CALLS_AT_ONCE));
     while let Some(message) = queue.recv().await {
@@ -105,7 +105,7 @@ pub(super) async fn carry_presence(way: Way, mut queue: mpsc::Receiver<ToPeer>) 
                 },
                 (ToPeer::Engine(message, _), Err(_)) => way.engine.post(Input::SendFailed(way.to, message)),
                 (ToPeer::RememberPasswords { tags }, Ok(link)) => {
-                    // An older node does not know the call, and hashes.
+                    // An older node does not implement the call, and hashes the password again.
                     drop(Box::pin(link.passwords().remember(passwords::remember_request(tags))).await);
                 }
                 _ => {}

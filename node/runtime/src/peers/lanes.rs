@@ -1,4 +1,4 @@
-//! The stream of lanes to one peer: submissions there, answers back.
+//! The stream that carries lanes to one peer: submissions out, responses back.
 
 use super::stream::Stream;
 use super::way::Way;
@@ -10,11 +10,11 @@ use tim_proto::peer::v1::{AppendReply, AppendRequest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// Requests between the courier and the connection.
+/// Requests buffered between the send queue and the connection.
 const STREAM_QUEUE: usize = 1_024;
 
-/// Carries until the peer is forgotten. A stream is opened when there is something to send; what is sent while there is
-/// none is reported as lost, once, and the lanes open anew.
+/// Sends submissions until the peer is removed. The stream is opened on demand. If it cannot be opened or breaks, the
+/// queued submissions are reported as lost once, and the lanes reopen.
 pub(super) async fn carry(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
     let mut stream: Option<Stream<AppendRequest>> = None;
     while let Some(message) = queue.recv().await {
@@ -40,7 +40,7 @@ fn broken(way: &Way) {
     way.engine.post(Input::StreamBroken(way.to.clone()));
 }
 
-/// What waits was meant for the stream that broke.
+/// Discards the submissions that were queued for a broken stream.
 fn drain(queue: &mut mpsc::Receiver<ToPeer>) {
     while queue.try_recv().is_ok() {}
 }
@@ -58,7 +58,7 @@ async fn open(way: &Way) -> Option<Stream<AppendRequest>> {
     Some(Stream { requests, answers })
 }
 
-/// Posts answers until the stream ends, which the lanes are told.
+/// Posts responses to the engine until the stream ends, and then notifies the lanes.
 async fn answers(way: Way, mut replies: tonic::Streaming<AppendReply>) {
     while let Some(Ok(reply)) = replies.next().await {
         if let Some(message) = lanes::append_reply(reply) {

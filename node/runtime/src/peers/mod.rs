@@ -1,8 +1,8 @@
-//! To and from other nodes: couriers that carry what the engine posts.
+//! Send queues and calls to other nodes.
 //!
-//! The engine never waits for a peer. Per peer there are three couriers, each with a bounded queue and its own order:
-//! lanes (one stream, both directions), deliveries and lookups (another stream, so that entries arrive in order) and
-//! presence (calls side by side). What a full queue or a broken link drops is repeated by the machines.
+//! The engine never waits for a peer. Each peer has three bounded queues with independent ordering: lanes (one
+//! bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order), and presence
+//! (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
 
 mod caller;
 pub mod convert;
@@ -31,21 +31,22 @@ use tim_peer::presence;
 use tim_proto::peer::v1 as peer;
 use tokio::sync::mpsc;
 
-/// What may wait for one courier; more is dropped and repeated by whoever is not answered.
+/// Capacity of each send queue. Further messages are dropped, and their senders retry.
 const QUEUE_MAX: usize = 32_768;
 
 /// Why the sessions of an account end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// It may log in again.
+    /// The account may log in again.
     LoggedOut,
-    /// It is blocked until a time in Unix milliseconds; one that is over lifts a block.
-    Blocked { until_ms: i64 },
-    /// There is no such account any more.
+    /// The account is blocked until this time, in Unix milliseconds. A past time lifts a block.
+    Blocked {
+        until_ms: i64,
+    },
     Deleted,
 }
 
-/// One thing for one peer.
+/// A message for one peer.
 #[derive(Debug)]
 pub enum ToPeer {
     /// A message of the engine, with the trace contexts of the sampled messages in it.
@@ -59,24 +60,24 @@ pub enum ToPeer {
     },
 }
 
-/// The queues to one peer.
+/// The send queues of one peer.
 #[derive(Debug)]
 struct Courier {
     lanes: mpsc::Sender<ToPeer>,
     deliveries: mpsc::Sender<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
-    /// What waits of what is not stored.
+    /// Queued bytes of transient frames.
     relayed: Arc<Backlog>,
 }
 
-/// All peers.
+/// The send queues of all peers.
 pub struct Peers {
     links: Links,
     engine: Engine,
-    /// Bytes of what is not stored that may wait for one peer.
+    /// Maximum queued bytes of transient frames per peer.
     relayed_bytes_max: usize,
     couriers: Mutex<HashMap<NodeName, Arc<Courier>>>,
-    /// Where answers to a peer's lanes go: the stream that it has opened last.
+    /// The response queue of the lane stream that each peer opened last.
     answers: Mutex<HashMap<NodeName, mpsc::Sender<ToPeer>>>,
 }
 
@@ -102,13 +103,13 @@ impl Peers {
         &self.links
     }
 
-    /// Sends without waiting. What cannot be sent is reported to the machine it came from, or dropped where the
-    /// machines repeat by themselves.
+    /// Queues a message without waiting. If the queue is full, an engine message is reported back to the engine as
+    /// failed. Other messages, and responses without a stream, are dropped.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
         use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
         let sent = match &message {
             ToPeer::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => {
-                // A lane whose answer is lost opens anew when its time is up.
+                // A lane whose response is lost reopens after its timeout.
                 match self.answers.lock().get(to) {
                     Some(queue) => queue.try_send(message),
                     None => return,
@@ -129,7 +130,7 @@ impl Peers {
         }
     }
 
-    /// Sends what is not stored to sessions of another node; whether there was room for it.
+    /// Queues a transient frame for sessions on another node. Returns whether there was room.
     pub fn relay(&self, to: &NodeName, sessions: Vec<SessionId>, relayed: Arc<Relayed>) -> bool {
         let (courier, bytes) = (self.courier(to), relayed.content_bytes());
         if !courier.relayed.take(bytes) {
@@ -177,13 +178,13 @@ impl Peers {
         courier
     }
 
-    /// Forgets peers that are gone for good; their couriers end.
+    /// Removes the peers for which `known` is false, which ends their send tasks.
     pub fn keep_only(&self, known: impl Fn(&NodeName) -> bool) {
         self.couriers.lock().retain(|name, _| known(name));
         self.answers.lock().retain(|name, _| known(name));
     }
 
-    /// Asks another node's shards where accounts are; nothing when it does not answer.
+    /// Looks accounts up in another node's presence shards. Returns `None` if the call fails.
     #[crate::boxed]
     pub async fn look_up(
         &self,
@@ -197,7 +198,7 @@ impl Peers {
         Some(presence::lookups(reply.into_inner()))
     }
 
-    /// Whether another node remembers a password; one that does not answer, or does not know the call, does not.
+    /// Returns whether another node has a password in its cache. Returns false if the call fails or is not implemented.
     #[crate::boxed]
     pub async fn remembers_password(&self, to: &NodeName, tag: &TagBytes) -> bool {
         let Ok(link) = self.links.link(to).await else {
@@ -208,8 +209,8 @@ impl Peers {
         reply.is_ok_and(|reply| reply.into_inner().remembered)
     }
 
-    /// Which of another node's sessions have ended; nothing when it does not answer. With an `answer_limit_ms` the clients of the
-    /// others are asked for a sign of life.
+    /// Returns which of these sessions on another node have ended, or `None` if the call fails. With a non-zero
+    /// `answer_limit_ms`, the node also pings the clients of the remaining sessions.
     #[crate::boxed]
     pub async fn gone_sessions(
         &self,
@@ -226,7 +227,7 @@ impl Peers {
         Some(presence::sessions(reply.into_inner().gone_sessions))
     }
 
-    /// Tells another node, as owner of a shard, that sessions have ended.
+    /// Unregisters ended sessions at the node that owns their presence shard.
     #[crate::boxed]
     pub async fn forget_sessions(&self, to: &NodeName, registrations: &[Registration]) {
         if let Ok(link) = self.links.link(to).await {
@@ -235,7 +236,7 @@ impl Peers {
         }
     }
 
-    /// Has another node end the sessions of an account; how many, or nothing when it does not answer.
+    /// Ends an account's sessions on another node. Returns their number, or `None` if the call fails.
     #[crate::boxed]
     pub async fn end_account(&self, to: &NodeName, account: &AccountId, ending: Ending) -> Option<u32> {
         let link = self.links.link(to).await.ok()?;
@@ -244,7 +245,7 @@ impl Peers {
             until_ms: match ending {
                 Ending::LoggedOut => 0,
                 Ending::Blocked { until_ms } => until_ms,
-                // What a node of the version before makes of it.
+                // A node of the previous version treats this as a permanent block.
                 Ending::Deleted => i64::MAX,
             },
             log_out_only: ending == Ending::LoggedOut,
@@ -254,8 +255,7 @@ impl Peers {
         Some(reply.into_inner().sessions)
     }
 
-    /// Has another node find out whether the clients of accounts are still there; how many it asks, or nothing when it does
-    /// not answer.
+    /// Has another node ping the clients of these accounts. Returns how many it pings, or `None` if the call fails.
     #[crate::boxed]
     pub async fn probe_accounts(&self, to: &NodeName, accounts: &[AccountId]) -> Option<u32> {
         let link = self.links.link(to).await.ok()?;
@@ -269,8 +269,8 @@ impl Peers {
         Some(reply.into_inner().sessions)
     }
 
-    /// Has another node take a message in the name of one of its sessions; whether the session is there, or nothing when
-    /// the node does not answer.
+    /// Has another node process a frame as if one of its sessions had sent it. Returns whether the session exists, or
+    /// `None` if the call fails.
     #[crate::boxed]
     pub async fn send_as(&self, to: &NodeName, session: SessionId, frame: bytes::Bytes) -> Option<bool> {
         let link = self.links.link(to).await.ok()?;
@@ -282,7 +282,7 @@ impl Peers {
         Some(reply.into_inner().found)
     }
 
-    /// Who has sessions on another node, in the order of the list; nothing when it does not answer.
+    /// Returns a page of the accounts that are online on another node, or `None` if the call fails.
     #[crate::boxed]
     pub async fn list_online(
         &self,
@@ -299,7 +299,7 @@ impl Peers {
         online::part(reply.into_inner())
     }
 
-    /// Who comes and goes at another node, from now on; nothing when it does not answer.
+    /// Subscribes to another node's presence events. Returns `None` if the call fails.
     #[crate::boxed]
     pub async fn watch_online(&self, to: &NodeName) -> Option<tonic::Streaming<peer::OnlineNews>> {
         let link = self.links.link(to).await.ok()?;

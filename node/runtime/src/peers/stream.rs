@@ -3,8 +3,8 @@
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Both directions of a stream. The peer may end its answers and go on reading, which it does when this node was out of its
-/// view for a moment; what is sent then would never be answered, so either end is the end of both.
+/// Both directions of a stream. A peer that briefly drops this node from its view may end its responses but keep
+/// reading. Requests would then never get a response, so the end of either direction ends both.
 pub(super) struct Stream<T> {
     pub(super) requests: mpsc::Sender<T>,
     pub(super) answers: JoinHandle<()>,
@@ -15,7 +15,7 @@ impl<T> Stream<T> {
         self.answers.is_finished() || self.requests.is_closed()
     }
 
-    /// Whether it went out.
+    /// Returns whether the request was sent.
     pub(super) async fn send(&mut self, request: T) -> bool {
         if self.is_over() {
             return false;
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_stream_whose_answers_have_ended_takes_nothing_though_the_peer_still_reads() {
+    async fn send_fails_after_responses_end_even_if_the_peer_reads() {
         let (requests, _reading) = mpsc::channel(8);
         let (end, ended) = tokio::sync::oneshot::channel::<()>();
         let mut stream = Stream {
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_stream_ends_with_its_answers() {
+    async fn blocked_send_fails_when_responses_end() {
         let (requests, _stuck) = mpsc::channel(1);
         let mut stream = Stream {
             requests,

@@ -1,10 +1,9 @@
-//! What the tasks that send to one peer share.
+//! State shared by the tasks that send to one peer.
 
 use crate::engine::Engine;
 use tim_cluster::links::Links;
 use tim_core::id::NodeName;
 
-/// What a courier works with.
 #[derive(Clone)]
 pub(super) struct Way {
     pub(super) links: Links,

@@ -30,7 +30,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// Most removals kept for Redis during a fallback. Older ones are left to expire.
 const MISSED_REMOVALS_MAX: usize = 10_000;
 
-/// What the task works with.
+/// The task's dependencies.
 #[derive(Debug)]
 pub struct Parts {
     pub name: NodeName,

@@ -1,4 +1,4 @@
-//! The accounts that have sessions on this node: which, and how much of its rate all of them together have used.
+//! The accounts that have sessions on this node, and the rate limit that each account's sessions share.
 
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -9,11 +9,11 @@ use tim_core::rate::Meter;
 use tim_peer::online::OnlineAccount;
 use tim_wire::Tid;
 
-/// Parts of the table, so that one login does not wait for another. All nodes have the same number: the order of a list
-/// of who is online follows from it.
+/// Shards of the table, so that logins seldom contend for a lock. It must be equal on all nodes, because it determines
+/// the order in which online accounts are listed.
 const PARTS: u64 = 64;
 
-/// What the sessions of one account share.
+/// The rate meter that the sessions of one account share.
 pub type SharedMeter = Arc<Mutex<Meter>>;
 
 #[derive(Debug, Default)]
@@ -22,13 +22,13 @@ struct Held {
     meter: SharedMeter,
 }
 
-/// Number of the part that an account belongs to. Accounts are listed by part, then by id, so that a page looks through
-/// one part and not through all accounts.
+/// Returns an account's shard. Accounts are listed by shard and then by ID, so that a page scans one shard instead of
+/// all accounts.
 pub fn part_of(account: &AccountId) -> u64 {
     tim_core::placement::hash(account.as_bytes()) % PARTS
 }
 
-/// All accounts with a session here.
+/// All accounts with a session on this node.
 #[derive(Debug)]
 pub struct LocalAccounts(Vec<Mutex<HashMap<AccountId, Held>>>);
 
@@ -40,11 +40,11 @@ impl Default for LocalAccounts {
 
 impl LocalAccounts {
     fn part(&self, account: &AccountId) -> &Mutex<HashMap<AccountId, Held>> {
-        // The modulus keeps the index inside.
+        // The modulus keeps the index in bounds.
         &self.0[usize::try_from(part_of(account)).unwrap_or(0)]
     }
 
-    /// A session begins; the meter that it shares with the account's others.
+    /// Adds a session, and returns its account's shared meter.
     pub fn join(&self, account: &AccountId, session: SessionId, device: &Arc<Tid>) -> SharedMeter {
         let mut part = self.part(account).lock();
         let held = part.entry(account.clone()).or_default();
@@ -58,7 +58,7 @@ impl LocalAccounts {
         part.get(account).map(|held| Arc::clone(&held.meter))
     }
 
-    /// A session has ended.
+    /// Removes a session.
     pub fn leave(&self, account: &AccountId, session: SessionId) {
         let mut part = self.part(account).lock();
         if let Some(held) = part.get_mut(account) {
@@ -69,7 +69,6 @@ impl LocalAccounts {
         }
     }
 
-    /// The sessions of an account.
     pub fn sessions_of(&self, account: &AccountId) -> Vec<SessionId> {
         let part = self.part(account).lock();
         let sessions = part.get(account).map(|held| held.sessions.iter());
@@ -87,7 +86,7 @@ impl LocalAccounts {
         accounts
     }
 
-    /// The accounts that come after another one, at most so many.
+    /// Returns up to `limit` accounts that follow `after`.
     pub fn list(&self, after: Option<&AccountId>, limit: usize) -> Vec<OnlineAccount> {
         let first = after.map_or(0, part_of);
         let mut listed = Vec::new();
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_hold_everybody_once() {
+    fn pages_list_each_account_once() {
         let accounts = LocalAccounts::default();
         for number in 0..500 {
             let account = AccountId::new(format!("account{number}")).unwrap();

@@ -1,17 +1,17 @@
-//! The inbox of one session: small, because there is one per connection, and never blocking for whoever posts.
+//! The inbox of one session. It is small, because every connection has one, and posting never blocks.
 //!
-//! Only the session's own task takes things out, so everything about a session happens in one place, in order.
+//! Only the session's own task receives from it, so a session's inputs are handled in one place and in order.
 
 use crate::session::Input;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
-/// Things that wait for a session's task.
+/// The inputs that wait for a session's task.
 #[derive(Debug, Default)]
 pub struct Mailbox {
     inner: Mutex<Inner>,
-    /// A timer has rung; kept apart so that ringing allocates nothing.
+    /// A timer has fired. It is a flag, so that firing allocates nothing.
     rung: AtomicBool,
 }
 
@@ -23,7 +23,7 @@ struct Inner {
 }
 
 impl Mailbox {
-    /// Posts an input; gives it back when the session has ended.
+    /// Posts an input, or returns it if the session has ended.
     pub fn post(&self, input: Input) -> Result<(), Input> {
         let mut inner = self.inner.lock();
         if inner.closed {
@@ -38,13 +38,13 @@ impl Mailbox {
         Ok(())
     }
 
-    /// How many inputs wait.
+    /// Returns the number of pending inputs.
     #[cfg(test)]
     pub fn length(&self) -> usize {
         self.inner.lock().inputs.len()
     }
 
-    /// Wakes the session so that it looks at its deadlines.
+    /// Wakes the session so that it checks its deadlines.
     pub fn ring(&self) {
         self.rung.store(true, Ordering::Release);
         let waker = self.inner.lock().waker.take();
@@ -53,7 +53,7 @@ impl Mailbox {
         }
     }
 
-    /// Everything that waits, into `inputs`; ready also when only a timer has rung.
+    /// Moves all pending inputs into `inputs`. Also ready if only a timer has fired.
     pub fn poll_take(&self, context: &mut Context<'_>, inputs: &mut Vec<Input>) -> Poll<()> {
         let mut inner = self.inner.lock();
         let rung = self.rung.swap(false, Ordering::AcqRel);
@@ -76,7 +76,7 @@ impl Mailbox {
         Poll::Pending
     }
 
-    /// Nothing is taken any more; what still waits is given back.
+    /// Closes the mailbox and returns the pending inputs.
     pub fn close(&self) -> Vec<Input> {
         let mut inner = self.inner.lock();
         inner.closed = true;

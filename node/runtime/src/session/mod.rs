@@ -1,4 +1,4 @@
-//! The sessions of this node as the rest of it sees them: a table of mailboxes, and the [`Input`]s that others post there.
+//! The interface to this node's sessions: a table of mailboxes, and the [`Input`]s that other tasks post to them.
 //!
 //! A session runs in its connection's task. Posting never waits.
 
@@ -28,47 +28,48 @@ use tim_core::{session, submit};
 use tim_telemetry::TraceContext;
 use tokio::sync::oneshot;
 
-/// The traces that sampled messages belong to; empty for nearly all.
+/// The trace contexts of sampled messages. Nearly always empty.
 pub type Traces = Vec<(MessageKey, TraceContext)>;
 
-/// What others post to a session.
+/// An input that another task posts to a session.
 #[derive(Debug)]
 pub enum Input {
-    /// A home committed entries for it.
+    /// A home has committed entries for the session.
     Pushed {
         conversation: ConversationId,
         entries: Vec<Arc<Entry>>,
         cursor: Option<Seq>,
         traces: Traces,
     },
-    /// An answer or a news for the delivery machine.
+    /// A response or notification for the delivery state machine.
     Core(Box<session::Event>),
-    /// Its own submission has an outcome.
+    /// The outcome of one of the session's submissions.
     Outcome {
         key: MessageKey,
         conversation: ConversationId,
         outcome: submit::Outcome,
     },
-    /// What is not stored.
+    /// A transient frame, which is not stored.
     Relayed(Arc<Relayed>),
-    /// A frame of a virtual room that it has subscribed to.
+    /// A frame of a virtual room that the session subscribes to.
     Stream { frame: Arc<StreamFrame>, form: Form },
-    /// It may not push into this virtual room, or the room is gone.
+    /// The session may not push to this virtual room, or the room does not exist.
     PushRefused(VirtualRoomId),
-    /// Deliver nothing new, and tell when nothing is outstanding.
+    /// Pause deliveries, and reply once nothing is outstanding.
     Settle(oneshot::Sender<()>),
-    /// Deliver again: the node stays.
+    /// Resume deliveries, because the drain was cancelled.
     Resume,
-    /// End the session and tell the client to stay away: a newer login has taken its place, or the account is blocked.
+    /// End the session and instruct the client not to reconnect, because a newer login has replaced it or the account
+    /// is blocked.
     LogOut,
-    /// A message in its name, from an administrator; told when it was taken.
+    /// A message that an administrator sends as this session. The administrator is notified when it is accepted.
     SendAs {
         frame: bytes::Bytes,
         taken: oneshot::Sender<()>,
     },
-    /// Find out whether the client is still there, and end the session if not.
+    /// Ping the client, and end the session if it does not respond.
     Probe {
-        /// So long it may take for a sign of life.
+        /// Timeout for the response.
         answer_limit_ms: u64,
     },
     /// Close the connection.
@@ -82,26 +83,26 @@ pub enum CloseReason {
     Unauthenticated,
     /// The client has not pinged for too long.
     Silent,
-    /// The client does not read what it is sent.
+    /// The client does not read its output.
     TooSlow,
-    /// The node leaves.
+    /// The node is leaving the cluster.
     Restart,
     /// The session was ended by a newer login or a block.
     LoggedOut,
-    /// A frame is larger than it may be.
+    /// A frame exceeds the size limit.
     TooLarge,
-    /// A frame before login is larger than a login may be.
+    /// A frame before login exceeds the size limit for logins.
     LoginTooLarge,
-    /// What the client sends is not WebSocket.
+    /// The client violated the WebSocket protocol.
     Malformed,
-    /// Nobody has logged in, and somebody else needs the place.
+    /// The connection was unauthenticated, and was evicted for a new one.
     Yields,
-    /// The login came at a bad time.
+    /// The node cannot accept the connection or login at the moment. The client should retry.
     TryLater,
 }
 
 impl CloseReason {
-    /// Close code of RFC 6455 and its registry.
+    /// Returns the WebSocket close code (RFC 6455 and its registry).
     pub fn code(self) -> u16 {
         match self {
             Self::Unauthenticated => 1008,
@@ -114,7 +115,7 @@ impl CloseReason {
         }
     }
 
-    /// What goes with the code, for who writes a client; at most 123 bytes.
+    /// Returns the close reason, for client developers. At most 123 bytes.
     pub fn text(self) -> &'static str {
         match self {
             Self::Unauthenticated => "login missing or timed out: command 16 must be the first frame",

@@ -1,47 +1,45 @@
-//! Where a session's streams go, remembered for a moment.
+//! A short-lived cache of where a session's transient frames go.
 
 use super::Whereabouts;
 use std::sync::Arc;
 use tim_core::id::{AccountId, RoomId, SessionId};
 use tim_core::time::Moment;
 
-/// Receivers that one session may stream to at once without asking anew each time.
+/// Maximum cached routes per session.
 const ROUTES_MAX: usize = 16;
 
-/// To whom something goes that is not stored.
+/// The receiver of a transient frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Receiver {
-    /// An account.
     Account(AccountId),
-    /// Everybody else in a room.
+    /// All other members of a room.
     Room(RoomId),
 }
 
 /// The sessions of a receiver.
 #[derive(Debug)]
 pub struct Route {
-    /// When it has to be asked for again.
+    /// When the route expires.
     pub until: Moment,
-    /// Whether a room was asked in place of friendship.
+    /// Whether shared room membership authorised the route instead of friendship.
     pub vouched: bool,
-    /// Where the receiver is.
     pub sessions: Arc<Whereabouts>,
-    /// Those of them that get nothing: the sender's own.
+    /// Sessions to skip: the sender's own.
     pub without: Vec<SessionId>,
 }
 
-/// The routes of one session, newest last; empty for all who never stream.
+/// The routes of one session, newest last. Empty unless it sends transient frames.
 #[derive(Debug, Default)]
 pub struct Routes(Vec<(Receiver, Arc<Route>)>);
 
 impl Routes {
-    /// A route that may still be used.
+    /// Returns the route unless it has expired.
     pub fn get(&self, to: &Receiver, now: Moment) -> Option<Arc<Route>> {
         let (_, route) = self.0.iter().find(|(receiver, _)| receiver == to)?;
         (route.until > now).then(|| Arc::clone(route))
     }
 
-    /// Forgets what may not be used any more: the way to a large room is long.
+    /// Removes expired routes, because the route to a large room takes much memory.
     pub fn tidy(&mut self, now: Moment) {
         self.0.retain(|(_, route)| route.until > now);
         if self.0.is_empty() {
@@ -49,7 +47,7 @@ impl Routes {
         }
     }
 
-    /// Remembers a route.
+    /// Caches a route.
     pub fn remember(&mut self, to: Receiver, route: Arc<Route>) {
         self.0.retain(|(receiver, _)| *receiver != to);
         if self.0.len() >= ROUTES_MAX {
@@ -64,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_route_is_used_until_its_time_and_the_number_is_bounded() {
+    fn routes_expire_and_their_number_is_bounded() {
         let mut routes = Routes::default();
         let account = |number: usize| Receiver::Account(AccountId::new(format!("account{number}")).unwrap());
         for number in 0..=ROUTES_MAX {

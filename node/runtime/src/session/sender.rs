@@ -1,19 +1,19 @@
-//! Who sends, as receivers are told. It stands beside every message of a session, so it is bounded.
+//! The sender details that receivers see. They accompany every message of a session, so their size is limited.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_wire::Tid;
 
-/// Longest domain, and longest text about a device, in bytes.
+/// Maximum length of the domain and of each device field, in bytes.
 const TEXT_BYTES_MAX: usize = 256;
-/// Longest free map about a device, in entries and in bytes of all keys and values.
+/// Limits for the device's `extend` map: its entries, and the bytes of all keys and values.
 const EXTEND_ENTRIES_MAX: usize = 16;
 const EXTEND_BYTES_MAX: usize = 4_096;
 
-/// Who sends, as receivers are told.
+/// A session's identity as receivers see it.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    /// Account, domain, device; the list of who is online has it as well.
+    /// Account, domain and device. Shared with the list of online accounts.
     pub tid: Arc<Tid>,
 }
 
@@ -24,7 +24,7 @@ impl Sender {
         }
     }
 
-    /// An address without what is too long to stand beside every message.
+    /// Removes the fields of an address that exceed the limits.
     pub fn bounded(tid: Tid) -> Tid {
         let fits = |text: &String| text.len() <= TEXT_BYTES_MAX;
         Tid {
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_too_long_is_left_out_and_the_rest_stays() {
+    fn only_oversized_fields_are_removed() {
         let long = || Some("x".repeat(TEXT_BYTES_MAX + 1));
         let extend = |bytes| Some(BTreeMap::from([("k".to_owned(), "v".repeat(bytes - 1))]));
         let whole = Tid {

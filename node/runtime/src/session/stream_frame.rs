@@ -1,4 +1,4 @@
-//! A frame of a virtual room on its way to the sessions of this node: encoded once per form, however many they are.
+//! A virtual room's frame for the sessions of this node, encoded once per form regardless of their number.
 
 use bytes::Bytes;
 use std::sync::OnceLock;
@@ -7,7 +7,7 @@ use tim_core::stream::{Form, Frame};
 use tim_wire::frame::{BigData, server_frame};
 use tim_wire::{Command, Encoding, TimStream, WireStruct};
 
-/// A frame, and what was made of it.
+/// A frame and its cached encodings.
 #[derive(Debug)]
 pub struct StreamFrame {
     room: VirtualRoomId,
@@ -42,7 +42,7 @@ impl StreamFrame {
         }
     }
 
-    /// What is written to a client.
+    /// Returns the encoded frame for a client.
     pub fn bytes(&self, form: Form, encoding: Encoding) -> Bytes {
         let bytes = match (form, encoding) {
             (Form::Binary, _) => self.binary.get_or_init(|| self.raw()),
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_those_of_the_reference() {
+    fn encoding_matches_upstream_tim() {
         let frame = Frame {
             id: 1,
             dtype: Some(1),

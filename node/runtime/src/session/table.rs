@@ -1,4 +1,4 @@
-//! The sessions of this node by their number, in parts so that posting to one does not wait for another.
+//! The sessions of this node by ID, sharded so that posts seldom contend for a lock.
 
 use super::Input;
 use crate::session::Mailbox;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tim_core::id::SessionId;
 
-/// Parts of the table; ids are random, so any bits of them spread evenly.
+/// Shards of the table. IDs are random, so they spread evenly.
 const PARTS: usize = 64;
 
 /// All logged-in sessions.
@@ -16,7 +16,7 @@ const PARTS: usize = 64;
 pub struct SessionTable {
     parts: Vec<RwLock<HashMap<SessionId, Arc<Mailbox>>>>,
     count: AtomicUsize,
-    /// Those that are no sessions of clients, and count as none: connections of administrators that push into streams.
+    /// Admin connections that push to streams. They have mailboxes but do not count as sessions.
     guests: RwLock<HashMap<SessionId, Arc<Mailbox>>>,
 }
 
@@ -32,35 +32,32 @@ impl Default for SessionTable {
 
 impl SessionTable {
     fn part(&self, session: SessionId) -> &RwLock<HashMap<SessionId, Arc<Mailbox>>> {
-        // The modulus keeps the index inside.
+        // The modulus keeps the index in bounds.
         &self.parts[usize::try_from(session.0 % PARTS as u64).unwrap_or(0)]
     }
 
-    /// Adds a session.
     pub fn insert(&self, session: SessionId, mailbox: Arc<Mailbox>) {
         if self.part(session).write().insert(session, mailbox).is_none() {
             self.count.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Removes a session.
     pub fn remove(&self, session: SessionId) {
         if self.part(session).write().remove(&session).is_some() {
             self.count.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
-    /// Adds somebody who is posted to as a session is, and is none.
+    /// Adds a mailbox that receives posts but does not count as a session.
     pub fn insert_guest(&self, guest: SessionId, mailbox: Arc<Mailbox>) {
         self.guests.write().insert(guest, mailbox);
     }
 
-    /// Removes a guest.
     pub fn remove_guest(&self, guest: SessionId) {
         self.guests.write().remove(&guest);
     }
 
-    /// Posts to a session; gives the input back when it is not here (any more).
+    /// Posts to a session, or returns the input if the session is not on this node.
     pub fn post(&self, session: SessionId, input: Input) -> Result<(), Input> {
         let mailbox = self.part(session).read().get(&session).cloned();
         match mailbox.or_else(|| self.guests.read().get(&session).cloned()) {
@@ -69,13 +66,12 @@ impl SessionTable {
         }
     }
 
-    /// Whether a session is here.
     pub fn contains(&self, session: SessionId) -> bool {
         self.part(session).read().contains_key(&session)
     }
 
-    /// Whether a session is here. With a limit its client is asked for a sign of life, without which it ends after so many
-    /// milliseconds; 0: it is not asked.
+    /// Returns whether a session is on this node. With a non-zero `answer_limit_ms`, also pings its client, and the
+    /// session ends unless the client responds in that time.
     pub fn is_there(&self, session: SessionId, answer_limit_ms: u64) -> bool {
         match answer_limit_ms {
             0 => self.contains(session),
@@ -83,12 +79,10 @@ impl SessionTable {
         }
     }
 
-    /// How many there are.
     pub fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// The ids of all sessions.
     pub fn ids(&self) -> Vec<SessionId> {
         self.parts
             .iter()
@@ -103,7 +97,7 @@ mod tests {
     use crate::session::CloseReason;
 
     #[test]
-    fn what_is_posted_to_nobody_comes_back() {
+    fn post_to_an_unknown_session_returns_the_input() {
         let table = SessionTable::default();
         let mailbox = Arc::new(Mailbox::default());
         table.insert(SessionId(5), Arc::clone(&mailbox));

@@ -1,4 +1,4 @@
-//! Where sessions are, by node: eight bytes for each, since a room may have very many members.
+//! Session IDs grouped by node. Each takes only eight bytes, because a room may have very many members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::id::{DataCenterNumber, NodeName, SessionId};

@@ -1,5 +1,5 @@
-//! Carrying what the streams say to other nodes: one courier per node, so that a slow one delays no other, one call at
-//! a time, so that what is said arrives in order.
+//! Sends the streams' messages to other nodes. Each node has its own queue, so that a slow one delays no other, and one
+//! call at a time, so that messages arrive in order.
 
 use super::Input;
 use crate::backlog::Backlog;
@@ -14,11 +14,11 @@ use tim_peer::streams::item;
 use tim_proto::peer::v1 as peer;
 use tokio::sync::mpsc;
 
-/// What goes in one call, at most;
+/// Maximum items per call.
 const ITEMS_AT_ONCE: usize = 512;
-/// and after the item that reaches this many bytes nothing more is added.
+/// A call takes no further item once it has this many bytes.
 const BYTES_AT_ONCE: usize = 2 << 20;
-/// Wait after a node could not be reached: what comes meanwhile goes in one attempt.
+/// Backoff after a failed call. Messages that are queued meanwhile share the next attempt.
 const RETRY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ struct Courier {
     waiting: Arc<Backlog>,
 }
 
-/// All couriers.
+/// The send queues of all peers.
 pub(super) struct Couriers {
     links: Links,
     inputs: mpsc::UnboundedSender<Input>,
@@ -51,12 +51,12 @@ impl Couriers {
         }
     }
 
-    /// Sends without waiting; whether there was room for it.
+    /// Queues a message without waiting. Returns whether there was room.
     pub(super) fn send(&self, to: &NodeName, message: Message) -> bool {
         let courier = self.courier(to);
         let fits = courier.waiting.take(message.content_bytes());
         if fits {
-            // The courier lives as long as its queue.
+            // The send task lives as long as its queue.
             let _ = courier.queue.send(message);
         }
         fits

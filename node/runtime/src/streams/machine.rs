@@ -1,4 +1,4 @@
-//! The task that drives the machine.
+//! The task that drives the state machine of virtual rooms.
 
 use super::{Figures, Input, Inputs, Streams};
 use crate::metrics::Metrics;
@@ -13,12 +13,12 @@ use tim_core::stream::{self, Config, Effect, Event, Outcome};
 use tim_core::view::View;
 use tokio::sync::oneshot;
 
-/// Inputs taken at once before deadlines are looked at.
+/// Inputs handled between two checks of the deadlines.
 const INPUTS_AT_ONCE: usize = 256;
-/// Longest sleep without a deadline; only a bound.
+/// Longest sleep without a deadline.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// What the task works with.
+/// The task's dependencies.
 #[derive(Debug)]
 pub struct Parts {
     pub name: NodeName,
@@ -28,10 +28,11 @@ pub struct Parts {
     pub config: Config,
 }
 
-/// Most bytes that one who pushes may have under way to the relay: at a usual rate some seconds, in which another one takes over.
+/// Maximum bytes that a publisher may have in flight to the relay. At a typical rate this covers the few seconds of a
+/// relay failover.
 const UNSETTLED_BYTES_MAX: usize = 1 << 20;
 
-/// The machine's settings.
+/// Returns the state machine's settings.
 pub fn config(config: &NodeConfig) -> Config {
     let waiting_bytes_max = config.limits.stream_bytes_per_session_max as usize;
     Config {
@@ -73,7 +74,7 @@ pub async fn run(streams: Streams, parts: Parts, inputs: Inputs) {
         }
         task.event(Event::Timer);
         task.show();
-        // A flood of frames must not keep the runtime from others.
+        // A flood of frames must not starve other tasks.
         tokio::task::yield_now().await;
     }
 }
@@ -93,7 +94,7 @@ impl Task {
         match input {
             Input::Event(event) => {
                 if let Event::SessionClosed(_) = event {
-                    // Whoever asked for it is gone as well.
+                    // The callers of a closed session have gone too.
                     self.replies.retain(|_, reply| !reply.is_closed());
                 }
                 self.event(event);
@@ -146,7 +147,7 @@ impl Task {
                 let frame = Arc::new(StreamFrame::new(room, owner, frame));
                 for (session, form) in to {
                     let frame = Arc::clone(&frame);
-                    // It may have ended.
+                    // The session may have ended.
                     let _ = self.sessions.post(session, SessionInput::Stream { frame, form });
                 }
             }

@@ -1,8 +1,8 @@
-//! Live streams: the shell around the pure machine of virtual rooms, in a task of its own.
+//! Live streams: runs the state machine of virtual rooms in its own task.
 //!
-//! Apart from the engine, so that a room with many subscribers delays no message. Content that waits for the task, or
-//! for a courier to another node, is bounded in bytes; what is over is dropped and counted. Everything else is small,
-//! bounded by what sessions and rooms there are, and never dropped.
+//! It is separate from the engine, so that a room with many subscribers delays no message. Content that is queued for
+//! the task or for another node is limited in bytes, and the excess is dropped and counted. All other inputs are small,
+//! bounded by the number of sessions and rooms, and never dropped.
 
 mod couriers;
 mod machine;
@@ -21,10 +21,10 @@ use tim_core::stream::{Event, FRAME_OVERHEAD_BYTES, Frame, Message, Operation, O
 use tim_core::view::View;
 use tokio::sync::{mpsc, oneshot};
 
-/// Largest push: with what is around it, it fits into a message between nodes.
+/// Maximum size of a pushed frame, chosen so that it fits into a message between nodes with its envelope.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
 
-/// What happens to the streams.
+/// An item in the task's queue.
 #[derive(Debug)]
 enum Input {
     Event(Event),
@@ -37,7 +37,6 @@ enum Input {
 }
 
 impl Input {
-    /// Bytes of content.
     fn content_bytes(&self) -> usize {
         match self {
             Self::Event(Event::Pushed { frame, .. }) => frame.body.len() + FRAME_OVERHEAD_BYTES,
@@ -47,14 +46,14 @@ impl Input {
     }
 }
 
-/// What the streams show of themselves.
+/// The streams' gauges.
 #[derive(Debug, Default)]
 pub struct Figures {
     pub rooms: AtomicU64,
     pub subscriptions: AtomicU64,
 }
 
-/// Posts to the streams.
+/// A handle that posts inputs to the streams' task.
 #[derive(Debug, Clone)]
 pub struct Streams {
     inputs: mpsc::UnboundedSender<Input>,
@@ -63,11 +62,11 @@ pub struct Streams {
     pub figures: Arc<Figures>,
 }
 
-/// The receiving end, until it is started.
+/// The receiving end, until the task is started.
 #[derive(Debug)]
 pub struct Inputs(mpsc::UnboundedReceiver<Input>);
 
-/// A handle before the task runs, so that others can be built with it.
+/// Creates the handle before the task starts, so that other components can be built with it.
 pub fn channel(links: Links, limits: &tim_config::Limits) -> (Streams, Inputs) {
     let (inputs, receiver) = mpsc::unbounded_channel();
     let bytes_max = limits.stream_bytes_per_node_max as usize;
@@ -81,7 +80,8 @@ pub fn channel(links: Links, limits: &tim_config::Limits) -> (Streams, Inputs) {
 }
 
 impl Streams {
-    /// Posts; whether there was room. The task ends only with the process, so there is nobody to tell if it is gone.
+    /// Queues an input, and returns whether there was room. The task ends only with the process, so a failed send is
+    /// ignored.
     fn post(&self, input: Input) -> bool {
         let fits = self.waiting.take(input.content_bytes());
         if fits {
@@ -90,7 +90,7 @@ impl Streams {
         fits
     }
 
-    /// What a session wants of a room.
+    /// Runs a session's operation on a virtual room, and returns its outcome.
     #[crate::boxed]
     pub async fn ask(&self, session: SessionId, room: VirtualRoomId, operation: Operation) -> Outcome {
         let (reply, outcome) = oneshot::channel();
@@ -103,7 +103,7 @@ impl Streams {
         outcome.await.unwrap_or(Outcome::Unavailable)
     }
 
-    /// A session pushes; whether there was room for it.
+    /// Queues a frame that a session pushes. Returns whether there was room.
     pub fn push(&self, session: SessionId, account: AccountId, room: VirtualRoomId, frame: Frame) -> bool {
         self.post(Input::Event(Event::Pushed {
             session,
@@ -113,22 +113,20 @@ impl Streams {
         }))
     }
 
-    /// A session ended.
     pub fn session_closed(&self, session: SessionId) {
         self.post(Input::Event(Event::SessionClosed(session)));
     }
 
-    /// Another set of nodes serves.
     pub fn view_changed(&self, view: Arc<View>) {
         self.post(Input::Event(Event::ViewChanged(view)));
     }
 
-    /// Another node says something; whether there was room for it.
+    /// Queues a message from another node. Returns whether there was room.
     fn received(&self, from: NodeName, message: Message) -> bool {
         self.post(Input::Event(Event::Received { from, message }))
     }
 
-    /// Forgets nodes that are gone for good; their couriers end.
+    /// Removes the nodes for which `known` is false, which ends their send tasks.
     pub fn keep_only(&self, known: impl Fn(&NodeName) -> bool) {
         self.couriers.keep_only(known);
     }

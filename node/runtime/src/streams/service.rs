@@ -1,4 +1,4 @@
-//! What peers call on this node.
+//! The gRPC service that receives stream messages from peers.
 
 use super::Streams;
 use crate::metrics::Metrics;
@@ -10,7 +10,6 @@ use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::streams_server::{Streams as Service, StreamsServer};
 use tonic::{Request, Response, Status};
 
-/// The service.
 pub fn service(streams: Streams, metrics: Arc<Metrics>) -> StreamsServer<impl Service> {
     StreamsServer::new(Served { streams, metrics }).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }

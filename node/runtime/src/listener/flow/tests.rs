@@ -4,7 +4,7 @@ use tokio::io::AsyncReadExt;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{self, protocol::Role};
 
-/// A masked frame of so many bytes, all of them zero under a mask of zeros.
+/// Returns a masked frame of `length` zero bytes, with a mask of zeros.
 fn frame(length: u8) -> Vec<u8> {
     let mut frame = vec![0x82, 0x80 | length, 0, 0, 0, 0];
     frame.resize(frame.len() + usize::from(length), 0);
@@ -22,7 +22,7 @@ async fn no_more_is_read_than_allowed_until_the_limit_is_lifted() {
     assert_eq!(socket.read(&mut buffer).await.unwrap(), 12);
     assert!(flow.is_exhausted());
     assert!(socket.read(&mut buffer).now_or_never().is_none());
-    // As if a ping had been among it.
+    // Simulates a ping between the fragments.
     flow.controlled(0);
     assert_eq!(flow.unfinished_bytes(), 6);
     assert_eq!(socket.read(&mut buffer).await.unwrap(), 4);
@@ -32,7 +32,7 @@ async fn no_more_is_read_than_allowed_until_the_limit_is_lifted() {
 }
 
 #[tokio::test]
-async fn large_messages_arrive_either_way_in_order() {
+async fn large_messages_arrive_in_order_in_both_directions() {
     let (near, far) = tokio::io::duplex(100_000);
     let flow = Arc::new(Flow::default());
     flow.begin_frames(1 << 23, usize::MAX);
@@ -61,7 +61,7 @@ async fn large_messages_arrive_either_way_in_order() {
         }
         server.send(binary(&sent[0])).await.unwrap();
         flow.send(large.clone());
-        // Written, though not before the large one.
+        // This must not overtake the large frame.
         server.send(binary(&sent[2])).await.unwrap();
     };
     tokio::join!(talking, answering);

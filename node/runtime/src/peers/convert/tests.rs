@@ -35,7 +35,7 @@ fn a_trace_arrives_with_its_message() {
 }
 
 #[test]
-fn a_trace_that_is_none_is_left_out() {
+fn invalid_trace_context_is_ignored() {
     for (trace_id, flags) in [(&[5; 15][..], 1), (&[0; 16][..], 1), (&[5; 16][..], 0)] {
         let context = peer::TraceContext {
             trace_id: Bytes::copy_from_slice(trace_id),
