@@ -1,4 +1,4 @@
-//! The admin port: health, readiness, status, metrics and drain, beside the admin APIs.
+//! The admin port: health, readiness, status, metrics, drain and the admin APIs.
 
 use crate::drain::Asked;
 use crate::layers::Layers;
@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use tim_node_runtime::board::Board;
 use tim_node_runtime::listener::Arrival;
 
-/// What the routes work with. The node is there once its parts are; health and readiness answer before.
+/// The routes' state. The node is set once it has been built; health and readiness respond before that.
 #[derive(Clone)]
 pub(crate) struct Probes {
     pub(crate) board: Arc<Board>,
@@ -33,13 +33,13 @@ struct Readiness {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DrainQuery {
-    /// Names the drain; asking again under the same name keeps it going.
+    /// Identifies the drain. Repeating the request with the same ID renews it.
     id: String,
-    /// Seconds it may take.
+    /// Timeout of the drain.
     limit_seconds: Option<u64>,
 }
 
-/// Answer to `POST /drain`.
+/// Response to `POST /drain`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Drained {
@@ -47,7 +47,6 @@ struct Drained {
     sessions_remaining: usize,
 }
 
-/// The routes.
 pub(crate) fn router(state: Probes, apis: tim_node_admin::AdminState) -> Router {
     Router::new()
         .route("/", get(page))
@@ -111,7 +110,7 @@ async fn ready(State(state): State<Probes>) -> Response {
 async fn status(State(state): State<Probes>) -> Response {
     match state.node.get() {
         Some(node) => Json(Status::of(node)).into_response(),
-        // As much of it as there is.
+        // Before the node is built, only part of the status exists.
         None => (
             StatusCode::SERVICE_UNAVAILABLE,
             Json(Readiness {
@@ -128,7 +127,7 @@ async fn metrics(State(state): State<Probes>) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
-/// Begins a drain or keeps it going. Only from this machine: it is what runs before a container stops.
+/// Starts or renews a drain. Only local callers may, because this serves the container's pre-stop hook.
 async fn drain(
     State(state): State<Probes>,
     Extension(arrival): Extension<Arrival>,
@@ -142,7 +141,7 @@ async fn drain(
             .into_response();
     }
     let Some(node) = state.node.get() else {
-        // Nothing is held yet.
+        // The node has nothing to hand over yet.
         return Json(Drained {
             done: true,
             sessions_remaining: 0,

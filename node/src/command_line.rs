@@ -13,13 +13,13 @@ use tim_catalogue::{Report, command_line as causes};
 use tim_config::{NodeConfig, Role};
 use zeroize::Zeroizing;
 
-/// A configuration that cannot be used (EX_CONFIG is 78; the project's rule for usage is 2).
+/// The configuration is invalid. The project uses 2 for all usage errors, instead of `EX_CONFIG` (78).
 const EXIT_USAGE: u8 = 2;
 /// Longest input of `admin-password`.
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 /// The node failed.
 const EXIT_FAILED: u8 = 1;
-/// A wait ran out.
+/// A wait timed out.
 const EXIT_TIMEOUT: u8 = 4;
 
 /// A TimCluster node.
@@ -76,7 +76,7 @@ enum Command {
     },
 }
 
-/// The roles, as they are typed.
+/// The roles as command-line values.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum RoleArgument {
     /// View profiles, blocks and online accounts.
@@ -104,10 +104,10 @@ fn administrator_name(name: &str) -> Result<String, String> {
     }
 }
 
-/// Runs what the command line says; the exit code tells how it went.
+/// Runs the command line, and returns the exit code.
 pub fn main() -> ExitCode {
     let command_line = CommandLine::parse();
-    // These need no configuration: they are run where the secrets are kept, not where the node is.
+    // These need no configuration, because they run where the secrets are kept and not on a node.
     match &command_line.command {
         Some(Command::AdminToken { name, role }) => return admin_token(name, (*role).into()),
         Some(Command::AdminPassword { name }) => return admin_password(name),
@@ -154,7 +154,7 @@ fn say(report: &Report, exit_code: u8) -> ExitCode {
     ExitCode::from(exit_code)
 }
 
-/// An error as the catalogue knows it; what nobody foresaw is told as that.
+/// Converts an error into its catalogue report. An error without one is reported as unexpected.
 fn reported(error: anyhow::Error) -> Report {
     let text = format!("{error:#}");
     error
@@ -180,7 +180,7 @@ fn dump(config: &NodeConfig) -> ExitCode {
 )]
 fn admin_token(name: &str, role: Role) -> ExitCode {
     let made = tim_node_admin::new_token(name, role);
-    // The secret apart from what may be kept: the lines can go straight into the file.
+    // The secret goes to stderr, so that stdout can be appended to the tokens file.
     eprintln!(
         "Token for {name} (shown only once and not stored):\n{}\n",
         made.token

@@ -1,7 +1,7 @@
-//! Leaving without loss: the shell around the pure drain.
+//! Runs the drain state machine, which takes the node out of the cluster without losing messages.
 //!
-//! A drain is asked for by the operator, by `tim-node drain` before a container stops, or by the signal that ends the
-//! process; it lives as long as somebody asks again.
+//! The operator, `tim-node drain` in a pre-stop hook, or a termination signal requests a drain. It continues only while
+//! the request is renewed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,18 +19,18 @@ use tim_node_service::Service;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// Requests and news that may wait; each is small, and a node closes a few thousand sessions a second at most.
+/// Capacity of the input queue. Inputs are small, and a node closes at most a few thousand sessions per second.
 const INPUTS_MAX: usize = 4_096;
-/// How often it is looked whether a closed session is gone.
+/// How often to check whether a closed session has ended.
 const CLOSED_INTERVAL: Duration = Duration::from_millis(10);
-/// How long leaving the control group is tried before the drain goes on without.
+/// How long to try leaving the control group before the drain continues anyway.
 const LEAVE_LIMIT: Duration = Duration::from_secs(20);
-/// How long a session that was told to close may take before it counts as closed.
+/// How long a session may take to close before it counts as closed.
 const CLOSED_LIMIT: Duration = Duration::from_secs(5);
 /// Wait between two attempts to leave the control group.
 const LEAVE_RETRY: Duration = Duration::from_millis(500);
 
-/// How a drain stands, for status and operator.
+/// A drain's progress, for the status and the operator.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) drain_id: String,
@@ -43,30 +43,30 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Whether the node drains, or has.
+    /// Returns whether the node is draining or drained.
     pub(crate) fn is_active(&self) -> bool {
         self.phase.is_some_and(|phase| phase != Phase::Serving)
     }
 
-    /// Whether nothing is left here.
+    /// Returns whether the drain has finished.
     pub(crate) fn is_done(&self) -> bool {
         self.phase == Some(Phase::Drained)
     }
 }
 
-/// What somebody wants of the drain.
+/// A drain request.
 #[derive(Debug, Clone)]
 pub(crate) struct Asked {
-    /// Belongs to one life of the node; another id begins anew.
+    /// Valid for one run of the node. A different ID starts a new drain.
     pub(crate) drain_id: String,
-    /// How long it may take altogether; `None`: as configured.
+    /// Overall timeout; `None` for the configured one.
     pub(crate) limit: Option<Duration>,
-    /// The node will not come back: it leaves the control group, too.
+    /// The node will not return, so it also leaves the control group.
     pub(crate) leave_control_group: bool,
-    /// Skips the wait for load balancers: the process ends anyway.
+    /// Skips the wait for load balancers, because the process is ending anyway.
     pub(crate) at_once: bool,
-    /// Asked on this machine, before the process ends: the operator, which sees a node drain that it has not chosen, does
-    /// not call that off. It ends when nobody asks any more.
+    /// Requested locally before the process ends. The operator cannot cancel such a drain, although it did not start
+    /// it. The drain ends when the request is not renewed.
     pub(crate) of_this_machine: bool,
 }
 
@@ -78,21 +78,21 @@ enum DrainInput {
     MembershipLeft,
 }
 
-/// Asks the drain, and sees how it stands.
+/// A handle that requests a drain and reads its progress.
 #[derive(Clone)]
 pub(crate) struct DrainControl {
     inputs: mpsc::Sender<DrainInput>,
     progress: watch::Receiver<Progress>,
 }
 
-/// The receiving end, until it is started.
+/// The receiving end, until the task is started.
 pub(crate) struct DrainInputs {
     inputs: mpsc::Receiver<DrainInput>,
     sender: mpsc::Sender<DrainInput>,
     progress: watch::Sender<Progress>,
 }
 
-/// A handle before there is a node, so that the node can hold it.
+/// Creates the handle before the node exists, so that the node can hold it.
 pub(crate) fn channel() -> (DrainControl, DrainInputs) {
     let (sender, inputs) = mpsc::channel(INPUTS_MAX);
     let (progress, shown) = watch::channel(Progress::default());
@@ -111,12 +111,11 @@ pub(crate) fn channel() -> (DrainControl, DrainInputs) {
 }
 
 impl DrainControl {
-    /// How it stands.
     pub(crate) fn progress(&self) -> Progress {
         self.progress.borrow().clone()
     }
 
-    /// Begins a drain or keeps it going.
+    /// Starts or renews a drain.
     pub(crate) async fn ask(&self, asked: Asked) -> Progress {
         let (done, taken) = oneshot::channel();
         if self.inputs.send(DrainInput::Ask(asked, done)).await.is_ok() {
@@ -125,7 +124,7 @@ impl DrainControl {
         self.progress()
     }
 
-    /// Serves again.
+    /// Cancels the drain, so that the node serves again.
     pub(crate) async fn undrain(&self) {
         let (done, taken) = oneshot::channel();
         if self.inputs.send(DrainInput::Undrain(done)).await.is_ok() {
@@ -133,14 +132,14 @@ impl DrainControl {
         }
     }
 
-    /// Returns when nothing is left here.
+    /// Waits until the drain has finished.
     pub(crate) async fn drained(&self) {
         let mut progress = self.progress.clone();
         let _ = progress.wait_for(Progress::is_done).await;
     }
 }
 
-/// What a drain acts on.
+/// The drain's dependencies.
 pub(crate) struct Parts {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) service: Arc<Service>,
@@ -154,7 +153,7 @@ impl Parts {
         [&self.runtime.sessions, self.service.mailboxes.connections()]
     }
 
-    /// Posts to one of them. Returns the input if it has ended.
+    /// Posts to a session or mailbox connection. Returns the input if it has ended.
     fn post(&self, session: SessionId, input: SessionInput) -> Result<(), SessionInput> {
         let [sessions, mailboxes] = self.tables();
         (sessions.post(session, input)).or_else(|input| mailboxes.post(session, input))
@@ -165,7 +164,7 @@ struct Shell {
     parts: Arc<Parts>,
     machine: Drain,
     sender: mpsc::Sender<DrainInput>,
-    /// What is being told to the others about this node; the next word waits for it.
+    /// The announcement of this node's state that is in progress. The next one waits for it.
     telling: Option<JoinHandle<()>>,
     asked: Asked,
     progress: Progress,
@@ -217,7 +216,7 @@ fn config(parts: &Parts, asked: &Asked) -> Config {
         // The wait for load balancers is part of the first step.
         step_timeout_ms: settle_ms + 10_000,
         settle_timeout_ms: settings.confirmation_wait_millis,
-        // At a tenth of a second per session this many at once keep to the configured rate.
+        // At 100 ms per session, this concurrency gives the configured rate.
         parallel_sessions: (settings.connections_per_second as usize / 10).max(1),
         deadline_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
         ..Config::default()
@@ -285,7 +284,7 @@ impl Shell {
         }
     }
 
-    /// Says one thing after the other: a change of mind must not overtake what it changes.
+    /// Runs announcements in order, so that a cancellation cannot overtake the state that it cancels.
     fn tell(&mut self, word: impl Future<Output = ()> + Send + 'static) {
         let before = self.telling.take();
         self.telling = Some(tokio::spawn(async move {
@@ -344,19 +343,19 @@ impl Shell {
                 tokio::spawn(async move { sender.send(DrainInput::Event(sessions)).await });
             }
             Effect::SettleSession(session) => {
-                // Posted here and now: whatever is posted later comes later.
+                // Posted synchronously, so that later inputs cannot overtake it.
                 let (settled, done) = oneshot::channel();
                 let posted = parts.post(session, SessionInput::Settle(settled));
                 tokio::spawn(async move {
                     if posted.is_ok() {
-                        // Dropped when the session ends: that is settled, too.
+                        // The sender is dropped when the session ends, which also counts as settled.
                         let _ = done.await;
                     }
                     let _ = sender.send(DrainInput::Event(Event::Settled(session))).await;
                 });
             }
             Effect::ResumeSession(session) => {
-                // One that has ended needs nothing.
+                // The session may have ended.
                 let _ = parts.post(session, SessionInput::Resume);
             }
             Effect::CloseSession(session) => {
@@ -370,17 +369,17 @@ impl Shell {
     }
 }
 
-/// Until this node's own view no longer has it; gossip carries the news meanwhile.
+/// Waits until this node has left its own view, and gossip has had time to spread that.
 async fn left_view(parts: &Parts, settle: Duration) {
     let mut members = parts.runtime.members.clone();
     let _ = members
         .wait_for(|members| !members.view().contains(&parts.runtime.name))
         .await;
-    // One round of gossip at least.
+    // At least one gossip round.
     tokio::time::sleep(settle.max(Duration::from_millis(200))).await;
 }
 
-/// Nothing in flight at the homes, leadership elsewhere, and, if the node goes for good, no place in the control group.
+/// Waits until the homes are idle, transfers leadership and, if `leave` is set, leaves the control group.
 async fn hand_over(parts: &Parts, leave: bool, sender: &mpsc::Sender<DrainInput>) {
     parts.runtime.engine.post(Input::GiveUp);
     parts.runtime.engine.quiet().await;

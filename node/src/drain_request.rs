@@ -1,5 +1,5 @@
-//! `tim-node drain`: asks the node on this machine over its admin port, again and again, since a drain that nobody asks
-//! for any more ends. Where that port speaks TLS, the node has to prove that it is the one that the configuration names.
+//! `tim-node drain`: requests a drain on the local node's admin port, and repeats the request, because a drain ends
+//! unless it is renewed. If the port uses TLS, the node must prove that it is the one named in the configuration.
 
 use anyhow::{Context, anyhow, bail};
 use http_body_util::{BodyExt as _, Limited};
@@ -18,9 +18,9 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// How often it is asked.
+/// Interval between requests.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long one answer may take.
+/// Timeout of one request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
@@ -30,7 +30,7 @@ struct Progress {
     done: bool,
 }
 
-/// Asks until the node is drained, or once; whether it is.
+/// Requests a drain once or, with `wait`, until it finishes. Returns whether the node is drained.
 pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> anyhow::Result<bool> {
     let port = config.listeners.admin.address.port();
     let tls = match config.listeners.admin.tls {
@@ -54,14 +54,14 @@ pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> any
     }
 }
 
-/// For connections to this very node.
+/// TLS settings for connecting to the local node.
 struct OwnNode {
     tls: TlsConnector,
     name: ServerName<'static>,
 }
 
 fn own_node(config: &NodeConfig) -> anyhow::Result<OwnNode> {
-    // Fails only if it was chosen already, which is as good.
+    // Fails only if a provider is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let identity = PeerIdentity::Node {
@@ -70,11 +70,11 @@ fn own_node(config: &NodeConfig) -> anyhow::Result<OwnNode> {
     };
     let material = Material::load(&config.trust.tls_directory, name.as_str(), &identity)?;
     let mut tls = Trust::new(material)?.client_config(identity)?;
-    // Asked for by its name the node shows its own certificate, whatever the port shows to others.
+    // With its name in SNI, the node presents its own certificate instead of the listener's.
     tls.enable_sni = true;
-    // This is HTTP/1.1; nodes among themselves speak another.
+    // This connection uses HTTP/1.1, not the protocol between nodes.
     tls.alpn_protocols.clear();
-    // A name that DNS could not hold cannot be asked for.
+    // SNI can carry only a valid DNS name.
     let asked = ServerName::try_from(config.node.name.clone());
     Ok(OwnNode {
         tls: TlsConnector::from(Arc::new(tls)),

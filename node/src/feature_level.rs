@@ -24,7 +24,7 @@ pub(crate) fn support(config: &NodeConfig) -> Support {
     Support::reported(FeatureLevel::SUPPORTED, config.upgrade.hold_feature_level)
 }
 
-/// The handles that the task uses.
+/// The task's dependencies.
 pub(crate) struct LevelCoordinator {
     pub(crate) name: NodeName,
     pub(crate) support: Support,

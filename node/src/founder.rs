@@ -1,4 +1,5 @@
-//! What the control group asks of the databases: which group is the cluster's, and the map it begins with.
+//! The control group's access to the databases: the record of which group owns the cluster, and the initial partition
+//! map.
 
 use std::sync::Arc;
 use tim_cluster::control::{Founder, FounderError};

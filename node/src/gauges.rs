@@ -1,4 +1,4 @@
-//! Metrics that are read when somebody asks for them.
+//! Gauges that are computed when metrics are collected.
 
 use crate::layers::Layers;
 use crate::repartition::Status;
@@ -16,7 +16,7 @@ fn plain(value: u64) -> Readings {
     vec![(value, Vec::new())]
 }
 
-/// Registers them; they see the node as long as it is there.
+/// Registers the gauges. They report for as long as the node exists.
 pub(crate) fn register(node: &Arc<Layers>) {
     let of = |read: fn(&Layers) -> Readings| {
         let node = Arc::downgrade(node);

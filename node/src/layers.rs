@@ -40,7 +40,7 @@ pub(crate) struct Layers {
     pub(crate) repartition: crate::repartition::Recorder,
     pub(crate) backups: tim_backup::Jobs,
     pub(crate) rotation: Arc<crate::storage_key::Rotation>,
-    /// When gossip under a foreign key last arrived; 0 if never.
+    /// When gossip encrypted with an unknown key last arrived; 0 if never.
     pub(crate) foreign_key_at_ms: AtomicU64,
 }
 

@@ -35,7 +35,7 @@ pub use command_line::main;
 pub use reload::ConfigSource;
 pub use start::{Environment, Node, telemetry_settings};
 
-/// The OpenAPI description of the administrators' API, as every node serves it under `/api/v1/openapi.json`.
+/// Returns the OpenAPI description of the admin API, which every node serves at `/api/v1/openapi.json`.
 pub fn administrators_api() -> String {
     tim_node_admin::api_document()
 }

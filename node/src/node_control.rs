@@ -1,4 +1,4 @@
-//! What an operator or a supervisor calls on this node. That it is one was checked by its certificate.
+//! The control API, which the operator or a supervisor calls. The caller has been authenticated by its certificate.
 
 mod backups;
 mod repartitions;
@@ -18,11 +18,9 @@ use tim_proto::control::v1 as api;
 use tim_proto::control::v1::node_control_server::{NodeControl, NodeControlServer};
 use tonic::{Request, Response, Status};
 
-/// The service.
 #[derive(Clone)]
 pub(crate) struct Control(Arc<Layers>);
 
-/// What the operator calls.
 pub(crate) fn service(node: Arc<Layers>) -> NodeControlServer<Control> {
     NodeControlServer::new(Control(node))
 }
@@ -357,7 +355,7 @@ fn account(name: &str) -> Result<AccountId, Status> {
     AccountId::new(name).map_err(|error| Status::invalid_argument(format!("account: {error}")))
 }
 
-/// What became of a block, or of lifting it.
+/// Converts the result of blocking or unblocking an account into a reply.
 fn blocked(told: Result<Vec<NodeName>, BlockError>) -> Result<api::BlockAccountReply, Status> {
     match told {
         Ok(untold) => Ok(api::BlockAccountReply {

@@ -1,4 +1,5 @@
-//! What peers call on this node. Who calls is known from the connection: certificate and proof were checked before.
+//! The gRPC services that peers call. The connection identifies the caller, whose certificate and proof have been
+//! verified.
 
 use futures::Stream;
 use futures::future::BoxFuture;
@@ -30,13 +31,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Most accounts in one answer to [`Peers::list_online`].
+/// Maximum accounts in one response to [`Peers::list_online`].
 const ONLINE_MAX: usize = 1_000;
 
-/// What may wait for a peer that watches.
+/// Maximum queued presence events for a subscribed peer.
 const NEWS_WAITING_MAX: usize = 1_024;
 
-/// What the services work with.
+/// The services' dependencies.
 #[derive(Debug, Clone)]
 pub(crate) struct Services {
     pub(crate) engine: Engine,
@@ -167,7 +168,7 @@ impl Services {
 
     fn log_out(&self, request: peer::EndSessionsRequest) {
         for session in presence::sessions(request.sessions) {
-            // It may have ended meanwhile.
+            // The session may have ended.
             let _ = self.sessions.post(session, SessionInput::LogOut);
         }
     }
@@ -434,7 +435,7 @@ impl Delivery for Services {
     }
 }
 
-/// What this node finds out of who comes and goes, for a peer that listens; it ends when the peer does not keep up.
+/// Streams this node's presence events to a peer. The stream ends if the peer falls behind.
 fn online_news(mut news: broadcast::Receiver<News>) -> mpsc::Receiver<Result<peer::OnlineNews, Status>> {
     let (told, heard) = mpsc::channel(NEWS_WAITING_MAX);
     tokio::spawn(async move {

@@ -1,8 +1,8 @@
-//! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens added databases and
-//! closes removed ones.
+//! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens
+//! added databases and closes removed ones.
 //!
-//! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
-//! certificates by the trust, DSNs by each database's keeper.
+//! Everything else is read once, at startup. Secret files are reloaded by their users: keys and certificates by
+//! `Trust`, and DSNs by each database's connection manager.
 
 use crate::layers::Layers;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub struct ConfigSource {
 }
 
 impl ConfigSource {
-    /// The files as they are; `None` for one that cannot be read just now.
+    /// Reads the files. An unreadable one gives `None`.
     fn texts(&self) -> Vec<Option<Vec<u8>>> {
         self.files.iter().map(|file| std::fs::read(file).ok()).collect()
     }
@@ -38,7 +38,7 @@ impl ConfigSource {
 pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let interval = Duration::from_millis(node.config.trust.reload_interval_millis);
     let mut config = Box::new(node.config.clone());
-    // Not what was read at the start: it may have changed since.
+    // Starts empty, because the files may have changed since startup.
     let mut seen = Vec::new();
     let mut invalid = None;
     let mut replicated_to = Vec::new();

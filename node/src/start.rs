@@ -1,8 +1,8 @@
-//! From a configuration to a running node, and to its end.
+//! Starts and stops a node.
 //!
-//! The order: sockets (a port that is taken ends the start), keys and certificates, everything that needs no
-//! database, then the databases, the map, the other nodes; only then clients. A database that does not answer, or a
-//! file that is missing, ends nothing: the node stays up, says what it waits for, and goes on when it is there.
+//! The order is: sockets (a port in use fails the start), keys and certificates, components that need no database, the
+//! databases, the partition map, the other nodes, and finally clients. An unreachable database or a missing file is not
+//! fatal: the node stays up, reports what it waits for, and continues when that is available.
 
 mod build;
 mod derived;
@@ -39,14 +39,14 @@ use tokio::task::JoinHandle;
 
 /// How long the tasks may take to end once the node has left.
 const END_LIMIT: Duration = Duration::from_secs(3);
-/// How long the node hands over when it is told to end; a longer drain is asked for before that.
+/// Time limit for the handover at shutdown. A longer drain must be requested beforehand.
 const LEAVE_LIMIT: Duration = Duration::from_secs(8);
-/// A start that lasts longer is warned of, again and again until it has ended.
+/// A start that takes longer logs repeated warnings until it finishes.
 const START_EXPECTED: Duration = Duration::from_secs(30);
-/// How often a drain is asked for again while the process ends.
+/// How often the drain request is renewed during shutdown.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a node takes from the process that runs it.
+/// The facilities that the hosting process provides to a node.
 pub struct Environment {
     /// Replaces the system's wall clock. Needs a single-threaded runtime.
     pub clock: Option<Arc<dyn Clock>>,
@@ -192,7 +192,7 @@ async fn serve(
     outcome
 }
 
-/// Who may administer, as the files say from now on.
+/// Creates the admin credentials, and starts reloading their file.
 fn administrators(config: &NodeConfig, board: &Arc<Board>, supervisor: &mut Supervisor) -> Arc<Access> {
     let access = Arc::new(Access::new(&config.admin));
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
@@ -201,13 +201,13 @@ fn administrators(config: &NodeConfig, board: &Arc<Board>, supervisor: &mut Supe
     access
 }
 
-/// What a listener shows, where it speaks TLS.
+/// Returns a listener's certificate source, if it uses TLS.
 fn shown_by(tls: &Option<Arc<listener::ListenerTls>>) -> Option<Arc<dyn listener::TlsSource>> {
     let tls = tls.as_ref()?;
     Some(Arc::clone(tls) as Arc<dyn listener::TlsSource>)
 }
 
-/// A board that says that the node has just started.
+/// Returns a health registry that reports the node as starting.
 fn starting() -> Arc<Board> {
     let board = Board::default();
     let report = Report::new(&causes::STARTING, "just started");
@@ -219,7 +219,7 @@ async fn warn_of_a_long_start(board: Arc<Board>) {
     loop {
         tokio::time::sleep(START_EXPECTED).await;
         if !board.remind(&Place::Start) {
-            // A task that ends would be a fault.
+            // The supervisor treats a task that ends as a fault.
             std::future::pending::<()>().await;
         }
     }
@@ -232,7 +232,7 @@ async fn go(
     supervisor: &mut Supervisor,
     ready: &watch::Sender<Option<Arc<Service>>>,
 ) -> anyhow::Result<()> {
-    // Before it joins the others: they must not count on a node that no client can reach.
+    // Wait before joining, so that peers do not rely on a node that no client can reach.
     if let Some(tls) = &node.tls.client {
         tls.is_usable().await;
     }
@@ -266,7 +266,7 @@ async fn go(
     anyhow::bail!("{fault}")
 }
 
-/// Hands over in bounded time; a second request cuts it short.
+/// Drains the node within a time limit. A second shutdown request cuts the drain short.
 async fn leave(node: &Arc<Layers>, shutdown: &mut mpsc::Receiver<()>) {
     tracing::info!("leaving");
     let drained = async {

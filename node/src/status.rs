@@ -1,4 +1,4 @@
-//! What the node is doing, as one structure: printed as JSON on `/status`, given to the operator as gRPC.
+//! The node's status, served as JSON at `/status` and to the operator over gRPC.
 
 use crate::layers::Layers;
 use crate::{data_centers, repartition, storage_key};
@@ -9,7 +9,7 @@ use tim_core::drain;
 use tim_node_runtime::board::{Board, Effect};
 use tokio::time::Instant;
 
-/// Version of this structure: raised when a field changes its meaning or goes; fields are added without.
+/// Raised when a field is removed or changes its meaning, but not when one is added.
 pub(crate) const SCHEMA_VERSION: u32 = 1;
 
 /// The body of `/status`.
@@ -18,25 +18,21 @@ pub(crate) const SCHEMA_VERSION: u32 = 1;
 pub(crate) struct Status {
     /// See [`SCHEMA_VERSION`].
     pub(crate) schema_version: u32,
-    /// Name of the node.
     pub(crate) node: String,
-    /// The cluster.
     pub(crate) cluster_id: String,
-    /// Version of the software.
     pub(crate) version: String,
     /// `joining`, `serving`, `draining`, `left`.
     pub(crate) state: &'static str,
-    /// Takes clients.
+    /// Whether the node accepts clients.
     pub(crate) ready: bool,
-    /// What is wrong just now.
+    /// Current health problems.
     pub(crate) causes: Vec<Cause>,
-    /// Number of this life of the node.
+    /// Distinguishes this run of the node from earlier ones.
     pub(crate) boot_generation: u64,
     /// Failure zone.
     pub(crate) zone: String,
-    /// Seconds since the start.
     pub(crate) uptime_seconds: u64,
-    /// Resident memory in bytes; 0 where the system does not tell.
+    /// Resident memory; 0 if the system does not report it.
     pub(crate) resident_bytes: u64,
     /// SHA-256 of the effective configuration, hexadecimal.
     pub(crate) config_hash: String,
@@ -44,33 +40,30 @@ pub(crate) struct Status {
     pub(crate) sessions: u64,
     /// Connections, logged in or not.
     pub(crate) connections: u64,
-    /// Messages answered as stored, per second, over the last ten seconds.
+    /// Acknowledged messages per second, over the last ten seconds.
     pub(crate) messages_per_second: f64,
-    /// What 99 of 100 of them took at most, in milliseconds; null if there were none.
+    /// Their p99 acknowledgement latency; null if there were none.
     pub(crate) ack_p99_milliseconds: Option<f64>,
     /// Messages stored since the start.
     pub(crate) messages_stored: u64,
     /// Messages that failed with a server error since the start.
     pub(crate) messages_failed: u64,
-    /// Conversations whose home this node is and which are loaded.
+    /// Loaded conversations whose home is this node.
     pub(crate) homes: u64,
     /// The formats that the cluster and this node use.
     pub(crate) feature_level: FeatureLevels,
     /// The generations of the storage key.
     pub(crate) storage_key: storage_key::Status,
-    /// Where it listens.
     pub(crate) addresses: Addresses,
     /// The other nodes as this one sees them.
     pub(crate) view: View,
     /// Which database holds which slots.
     pub(crate) partitions: Partitions,
-    /// The group that agrees on the map.
+    /// The control group, which agrees on the partition map.
     pub(crate) control: Control,
-    /// The databases.
     pub(crate) databases: Vec<Database>,
-    /// The node's certificates.
     pub(crate) certificates: Vec<Certificate>,
-    /// How a drain stands, if there is one.
+    /// The drain in progress, if any.
     pub(crate) drain: Option<Drain>,
     /// The repartition under way, if there is one.
     pub(crate) repartition: Option<repartition::Status>,
@@ -80,20 +73,19 @@ pub(crate) struct Status {
     pub(crate) federation: Option<tim_node_network::Status>,
 }
 
-/// A cause and what was observed.
+/// A current health problem.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Cause {
-    /// `TIM-…`
+    /// The error code, `TIM-…`.
     pub(crate) code: String,
-    /// Where.
+    /// The affected component.
     pub(crate) place: String,
-    /// What was observed and what to do.
+    /// The observation and its remedy.
     pub(crate) message: String,
-    /// What was observed, alone: who is told through the control API adds code and remedy itself.
+    /// The observation alone. Callers of the control API add the code and remedy themselves.
     #[serde(skip)]
     pub(crate) observed: String,
-    /// Keeps clients away.
     pub(crate) blocks_readiness: bool,
 }
 
@@ -113,7 +105,7 @@ pub(crate) struct Addresses {
     pub(crate) peer: String,
 }
 
-/// The set of serving nodes, and everybody alive.
+/// The set of serving nodes, and all live members.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 pub(crate) struct View {
     pub(crate) hash: String,
@@ -131,14 +123,13 @@ pub(crate) struct Member {
     pub(crate) peer_address: String,
 }
 
-/// The partition map.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 pub(crate) struct Partitions {
     pub(crate) version: u64,
     pub(crate) ranges: Vec<Range>,
 }
 
-/// A range; it ends where the next one begins.
+/// A slot range, which ends where the next one begins.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 pub(crate) struct Range {
     pub(crate) from: u32,
@@ -165,7 +156,6 @@ pub(crate) struct Control {
     pub(crate) raft_id_number: u64,
 }
 
-/// A database.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Database {
@@ -174,17 +164,16 @@ pub(crate) struct Database {
     pub(crate) reachable: bool,
     pub(crate) cause: Option<Cause>,
     pub(crate) ranges_from: Vec<u32>,
-    /// Bytes it takes, asked once a minute; null where it did not say.
+    /// Queried once a minute; null if the database did not report it.
     pub(crate) size_bytes: Option<u64>,
-    /// What 99 of 100 of this node's group commits of the last ten seconds took at most; null if there were none.
+    /// p99 latency of this node's group commits over the last ten seconds; null if there were none.
     pub(crate) commit_p99_milliseconds: Option<f64>,
-    /// Number of its schema.
+    /// The schema version.
     pub(crate) schema: Option<u64>,
     /// Messages it held when this node opened it; null where counting would take long.
     pub(crate) messages: Option<u64>,
 }
 
-/// A certificate.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Certificate {
@@ -193,7 +182,6 @@ pub(crate) struct Certificate {
     pub(crate) subject_uri: String,
 }
 
-/// A drain.
 #[derive(Debug, Clone, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Drain {
@@ -207,7 +195,7 @@ pub(crate) struct Drain {
     pub(crate) deadline_unix_ms: i64,
 }
 
-/// A member's state in a word.
+/// Returns the name of a member's state.
 pub(crate) fn state_word(state: MemberState) -> &'static str {
     match state {
         MemberState::Joining => "joining",
@@ -236,7 +224,7 @@ pub(crate) fn resident_bytes() -> u64 {
         .map_or(0, |pages| pages * PAGE_BYTES)
 }
 
-/// What is up on the board.
+/// Returns the current health problems.
 pub(crate) fn causes(board: &Board) -> Vec<Cause> {
     let without_parts = board.is_without_parts();
     board
@@ -253,7 +241,7 @@ pub(crate) fn causes(board: &Board) -> Vec<Cause> {
 }
 
 impl Status {
-    /// The node as it is now.
+    /// Collects the node's current status.
     pub(crate) fn of(node: &Layers) -> Self {
         let members = node.members.borrow().clone();
         let own = members.get(&node.name);

@@ -1,4 +1,4 @@
-//! Slow things that are watched for as long as the node runs: the members, the map, the clock, the certificate.
+//! Background tasks that watch the membership, the partition map, the clock and the certificate.
 
 use crate::layers::Layers;
 use std::sync::Arc;
@@ -17,22 +17,23 @@ use tim_node_runtime::session::Input as SessionInput;
 use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
 
-/// How often clock, certificate and control group are looked at.
+/// How often the clock, the certificate and the control group are checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the feature level is checked while it keeps homes from being grouped.
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
-/// A jump of the clock is shown for this long.
+/// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
-/// Expired login tokens and blocks are swept this often, by one node after the other.
+/// Interval between sweeps of expired login tokens and blocks. Jitter staggers the nodes.
 const SWEEP_INTERVAL_MS: u64 = 60_000;
-/// After a change of the view sessions look for undelivered messages at this rate: so many per millisecond.
+/// After a view change, this many sessions per millisecond check for undelivered messages.
 const CHECKS_PER_MS: u64 = 10;
-/// The first ones wait this long: the sessions register anew first.
+/// Delay before the first check, so that sessions can register again first.
 const CHECK_AFTER_MS: u64 = 200;
-/// A foreign key is shown for this long after it was last met; others announce themselves more often than that.
+/// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
+/// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
 
-/// Passes every change of the set of serving nodes on, until membership ends.
+/// Propagates every change of the set of serving nodes, until membership ends.
 pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
     loop {
@@ -70,12 +71,12 @@ fn view_of(node: &Layers, members: &Members, groups_homes: bool) {
         let event = session::Event::ViewChanged {
             check_after_ms: CHECK_AFTER_MS + place / CHECKS_PER_MS,
         };
-        // It may have ended meanwhile.
+        // The session may have ended.
         let _ = node.sessions.post(session, SessionInput::Core(Box::new(event)));
     }
 }
 
-/// Gives up what is held when the others hold this node for dead or it was stopped, and joins anew.
+/// Releases this node's ownerships and rejoins when peers have marked it as failed or the process was suspended.
 pub(crate) async fn membership_events(
     node: Arc<Layers>,
     handshaker: Handshaker,
@@ -113,7 +114,7 @@ pub(crate) async fn membership_events(
     }
 }
 
-/// Takes every newer map that the control group publishes.
+/// Applies each newer partition map that the control group publishes.
 pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
@@ -127,7 +128,7 @@ pub(crate) async fn control(node: Arc<Layers>) {
     }
 }
 
-/// Looks at clock, certificate and control group.
+/// Periodically checks the clock, the certificate and the control group.
 pub(crate) async fn environment(node: Arc<Layers>) {
     let mut jumps = JumpDetector::start();
     let mut jumped_at = None;
@@ -163,9 +164,11 @@ pub(crate) async fn environment(node: Arc<Layers>) {
     }
 }
 
-/// A node that is alone, and in no control group that has a leader, while others gossip under another key has the wrong
-/// secret, as far as anybody can tell: it serves nobody until that is right. One that has company, or leads a group of
-/// its own, only says so: strangers who send datagrams must not be able to stop it. Whether the node stands apart now.
+/// Detects a wrong cluster secret, and returns whether the node is isolated because of it.
+///
+/// A node that is alone and has no control group leader, while gossip arrives under another key, most likely has the
+/// wrong secret. It serves no clients until that is fixed. A node that has peers or leads its own group only reports
+/// the problem, so that unauthenticated datagrams cannot stop it.
 async fn cluster_secret(node: &Layers, apart: bool, led: bool) -> bool {
     let last = node.foreign_key_at_ms.load(Ordering::Relaxed);
     let recent = last != 0 && clock::now().0.saturating_sub(last) < FOREIGN_KEY_SHOWN_MS;
@@ -213,7 +216,7 @@ fn expired(node: &Layers) -> Option<Report> {
     })
 }
 
-/// Sweeps expired login tokens and blocks from time to time.
+/// Periodically deletes expired login tokens and blocks.
 pub(crate) async fn sweep(node: Arc<Layers>) {
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;

@@ -1,4 +1,4 @@
-//! While this node leads the control group: the coordinator of the repartition under way.
+//! Runs the coordinator of the current repartition while this node leads the control group.
 
 use super::limits;
 use super::measurements::{Measurements, Recorder};
@@ -15,14 +15,14 @@ use tim_node_runtime::databases::Databases;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Longest sleep of a coordinator; everything that happens wakes it.
+/// Longest sleep of a coordinator. Any event wakes it sooner.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// Wait before a stopped coordinator restarts from the group's state.
 const BACKOFF: Duration = Duration::from_millis(100);
 /// How often changed measurements are replicated.
 const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the driver works with.
+/// The driver's dependencies.
 #[derive(Clone)]
 pub(crate) struct Driver {
     pub(crate) control: ControlGroup,
@@ -30,7 +30,7 @@ pub(crate) struct Driver {
     pub(crate) recorder: Recorder,
 }
 
-/// Drives whatever runs whenever this node leads, until the process ends.
+/// Coordinates the running repartition whenever this node is the leader, until the process ends.
 pub(crate) async fn drive(driver: Driver) {
     let mut status = driver.control.status();
     let mut view = driver.control.view();
@@ -166,7 +166,7 @@ impl Driver {
                 );
                 Event::Persisted
             }
-            // The group knows better: another coordinator has written, or a rollback was requested in time.
+            // This coordinator's state is stale: another one has written, or a rollback was requested in time.
             Err(ProposeError::Refused(_)) => Event::Deposed,
             Err(error) => {
                 tracing::debug!(%error, "progress is not kept yet");

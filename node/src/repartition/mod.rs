@@ -1,7 +1,7 @@
-//! Repartitions: driven by the leader of the control group, asked for and shown on every node.
+//! Repartitions. The leader of the control group drives them, and any node accepts requests and reports progress.
 //!
-//! The pure coordinator (`tim_core::repartition`) decides what comes next; steps run at the databases
-//! (`Store::run_step`); progress is kept by the control group, so that whoever leads next goes on.
+//! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `Store::run_step` runs it. The
+//! control group stores the progress, so that the next leader can continue.
 
 mod driver;
 #[cfg(debug_assertions)]

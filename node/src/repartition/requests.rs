@@ -15,10 +15,10 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tokio::time::{Instant, timeout};
 
-/// How long a request waits for what is just coming up: the map of a node that has started, a database that was added
-/// to the configuration. Shorter than callers wait for an answer.
+/// How long a request waits for a just-started node's partition map, or for a newly configured database. Shorter than
+/// the callers' timeout.
 const START_WAIT: Duration = Duration::from_secs(4);
-/// How often it is looked whether it is there.
+/// Poll interval during that wait.
 const START_LOOK: Duration = Duration::from_millis(100);
 /// How long a follower waits to apply an accepted command, so that its response includes the change.
 const APPLY_WAIT: Duration = Duration::from_millis(500);
@@ -27,11 +27,11 @@ const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The copy rate that an estimate assumes until the cluster has measured one, in rows per second.
 const ASSUMED_RATE: u64 = 10_000;
 
-/// Why a request cannot begin.
+/// Why a repartition cannot start.
 enum Refusal {
-    /// It never will.
+    /// A retry cannot succeed.
     Final(Report),
-    /// Perhaps in a moment.
+    /// A retry may succeed soon.
     NotYet(Report),
 }
 
@@ -50,7 +50,7 @@ fn view(control: &ControlGroup) -> Arc<ControlView> {
     Arc::clone(&control.view().borrow())
 }
 
-/// Begins a repartition; asking again for the same one is fine.
+/// Starts a repartition. Repeating the same request is idempotent.
 pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Request) -> Result<(), Report> {
     let deadline = Instant::now() + START_WAIT;
     let start = loop {
@@ -193,8 +193,8 @@ fn check_level(runtime: &Runtime, command: &Command) -> Result<(), Report> {
     }
 }
 
-/// The target, open at this node. One that is not named at all shall not be waited for without end: its name may be
-/// misspelt, or its configuration on the way.
+/// Returns the target database if it is open on this node. An undeclared name may be misspelt, or its configuration may
+/// not have arrived yet, so the wait for it must be bounded.
 fn open(runtime: &Runtime, target: &DatabaseName) -> Result<Database, Refusal> {
     let declared = runtime.databases.declared();
     if !declared.contains(target) {

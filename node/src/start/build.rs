@@ -1,4 +1,4 @@
-//! The parts of a node, put together.
+//! Builds and connects a node's components.
 
 use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_scheme};
 use super::secrets::{federation_identity, secrets};
@@ -44,10 +44,10 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Wait before something that is missing at the start is looked for again.
+/// Wait before retrying a prerequisite that is missing at startup.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 
-/// The bound sockets that the parts need.
+/// The bound sockets that the components need.
 pub(super) struct Sockets {
     pub(super) client: SocketAddr,
     pub(super) admin: SocketAddr,
@@ -68,7 +68,7 @@ impl Sockets {
     }
 }
 
-/// Certificates and keys, which follow their files from now on.
+/// Loads the certificates and keys, and starts reloading their files.
 async fn begin_trust(
     config: &NodeConfig,
     name: &NodeName,
@@ -83,7 +83,7 @@ async fn begin_trust(
     (trust, ring, keys)
 }
 
-/// Everything that exists whether databases and other nodes answer or not.
+/// Builds all components that do not depend on a reachable database or peer.
 pub(super) async fn build(
     config: NodeConfig,
     sockets: Sockets,
@@ -241,7 +241,8 @@ fn backups(runtime: &Runtime, service: &Service) -> tim_backup::Jobs {
     )
 }
 
-/// Notes what this life of the node is told from earlier ones by; gives the members back.
+/// Gives the handshaker this node's boot generation, which distinguishes this run from earlier ones. Returns the
+/// members.
 fn own_generation(
     handshaker: &Handshaker,
     members: watch::Receiver<Arc<Members>>,
@@ -311,7 +312,7 @@ fn gossip(
     }
 }
 
-/// Where peers reach this node: a host name is resolved until it has an address.
+/// Returns the address at which peers reach this node. Retries until a host name resolves.
 async fn advertised(config: &NodeConfig, bound: SocketAddr) -> SocketAddr {
     let listeners = &config.listeners;
     let port = if listeners.advertise_port == 0 {

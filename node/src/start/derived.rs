@@ -1,4 +1,4 @@
-//! What the parts of a node are told follows from its configuration.
+//! Derives the components' settings from the node's configuration.
 
 use anyhow::Context;
 use sha2::{Digest, Sha256};
@@ -22,7 +22,7 @@ pub(super) fn engine_shards(config: &NodeConfig) -> usize {
         .engine_shards_for(cores, config.storage.databases.iter().all(is_sqlite))
 }
 
-/// What the configuration says a new cluster begins with; a guess until the fences have been read.
+/// Returns the configured initial partition map. It is only a guess until the fences have been read.
 pub(crate) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMap>> {
     let mut ranges = Vec::new();
     for start in config.partitioning.ranges(&config.storage.databases) {
@@ -37,7 +37,7 @@ pub(crate) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMa
     Ok(Arc::new(map))
 }
 
-/// How accounts get their ids.
+/// Returns the scheme for account IDs.
 pub(crate) fn id_scheme(config: &NodeConfig) -> IdScheme {
     let accounts = &config.accounts;
     let scheme = match (accounts.seed, accounts.mask_seed.as_str()) {
@@ -55,7 +55,7 @@ pub(crate) fn id_scheme(config: &NodeConfig) -> IdScheme {
     }
 }
 
-/// Which classes of devices have one cursor together.
+/// Returns the device classes that share a cursor.
 pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     match sessions.cursors {
         Cursors::PerAccount => CursorSets::one_for_all(),
@@ -63,7 +63,7 @@ pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     }
 }
 
-/// What tells two configurations apart.
+/// Returns a hash that identifies the effective configuration.
 pub(super) fn config_hash(config: &NodeConfig) -> String {
     let text = toml::to_string(config).unwrap_or_default();
     Sha256::digest(text.as_bytes())

@@ -1,4 +1,4 @@
-//! From running to serving: databases, map, the others.
+//! The steps from running to serving: open the databases, load the partition map, and join the cluster.
 
 use super::build::RETRY;
 use crate::founder::DatabaseFounder;
@@ -12,13 +12,15 @@ use tim_node_border::link;
 use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::engine;
 
-/// A node that knows no map yet starts with those databases that are open after this time.
+/// A node without a partition map starts with the databases that are open after this time.
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 
-/// Opens the databases, reads or founds the map, joins the others; returns when this node is in its own view.
+/// Opens the databases, reads or creates the partition map, and joins the cluster. Returns when this node is in its own
+/// view.
 ///
 /// # Errors
-/// The databases belong to a data centre that this node is not configured as, or hold an account that prevents federation.
+/// The databases belong to a data centre that this node is not configured as, or hold an account that prevents
+/// federation.
 pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
@@ -33,7 +35,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     Box::pin(node.databases.refresh_level()).await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
-    // Read while databases were still being opened, it may be a guess for some.
+    // The map may be partly a guess if it was read while databases were still opening.
     node.databases.need_map.notify_one();
     match &node.border {
         Some(border) => Box::pin(border.load()).await?,
@@ -57,8 +59,8 @@ fn say(node: &Layers, what: &str) {
     );
 }
 
-/// The map as the fences say it: of all databases, or, after a while, of those that are open. A new cluster waits for
-/// all of them.
+/// Reads the partition map from the fences of all databases or, after [`PARTIAL_AFTER`], of the open ones. A new
+/// cluster waits for all of them.
 async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
     let mut opened = node.databases.opened();
     let begun = tokio::time::Instant::now();
@@ -81,7 +83,7 @@ async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
     }
 }
 
-/// The map as the others hold it: a node starts also while a database does not answer.
+/// Waits for the control group's partition map, so that a node can start while a database is down.
 async fn map_of_peers(node: &Layers) -> Arc<PartitionMap> {
     let mut view = node.control.view();
     loop {

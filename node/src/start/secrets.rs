@@ -1,4 +1,4 @@
-//! Certificates and keys of a node, waited for until their files are there and can be used.
+//! Waits until the node's certificate and key files exist and are valid.
 
 use super::build::RETRY;
 use crate::storage_key;
@@ -10,7 +10,7 @@ use tim_node_network::Identity;
 use tim_node_runtime::board::{Board, Effect, Place};
 use tim_store::StorageKeys;
 
-/// Certificates and keys, once they are there.
+/// Waits for the certificates and keys, and returns them.
 pub(super) async fn secrets(
     config: &NodeConfig,
     name: &NodeName,
@@ -29,7 +29,7 @@ pub(super) async fn federation_identity(config: &NodeConfig, board: &Board) -> O
     Some(wait_for(board, Place::Trust, load).await)
 }
 
-/// Tries until it works; what is in the way is up on the board meanwhile.
+/// Retries `attempt` until it succeeds, and reports its failure as a health problem meanwhile.
 async fn wait_for<T>(board: &Board, place: Place, attempt: impl Fn() -> Result<T, Report>) -> T {
     loop {
         match attempt() {

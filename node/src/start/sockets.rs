@@ -1,4 +1,4 @@
-//! All listening sockets, bound before anything else: a port that is taken is found out at once.
+//! Binds all listening sockets first, so that a port in use is detected at once.
 
 use anyhow::Context;
 use std::net::SocketAddr;
@@ -8,10 +8,9 @@ use tim_node_runtime::listener;
 use tim_node_runtime::listener::BoundListener;
 use tokio::net::{TcpListener, UdpSocket};
 
-/// Attempts to find a port that is free for TCP and UDP alike, when the configuration leaves it open.
+/// Attempts to find a port that is free for both TCP and UDP, if the configured port is 0.
 const PORT_ATTEMPTS: u32 = 16;
 
-/// What is bound.
 pub(super) struct Sockets {
     pub(super) client: BoundListener,
     pub(super) admin: BoundListener,
@@ -26,7 +25,7 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    /// Says in the log where the node listens.
+    /// Logs the listening addresses.
     pub(super) fn tell(&self) {
         tracing::info!(
             client = %self.client.address,
@@ -41,7 +40,6 @@ impl Sockets {
     }
 }
 
-/// Binds everything.
 pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
     let listeners = &config.listeners;
     let client = listener::bind("clients", listeners.client.address).await?;
@@ -94,7 +92,7 @@ async fn federation(config: &NodeConfig) -> anyhow::Result<(TcpListener, Listeni
     Ok((border, listening))
 }
 
-/// TCP and UDP on one port.
+/// Binds TCP and UDP on the same port.
 async fn pair(address: SocketAddr) -> anyhow::Result<(TcpListener, UdpSocket)> {
     let mut attempts = 0;
     loop {

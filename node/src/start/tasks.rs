@@ -1,4 +1,4 @@
-//! The tasks of a node, under its supervisor.
+//! Starts a node's tasks under its supervisor.
 
 use crate::drain;
 use crate::feature_level::{self, LevelCoordinator};
@@ -21,10 +21,10 @@ use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, re
 use tim_node_service::{attachments, comings, online_news, outbox, push, retention, webhooks};
 use tokio::net::TcpListener;
 
-/// How long calls of peers may take once the node ends.
+/// Grace period for peers' calls at shutdown.
 const PEER_GRACE: Duration = Duration::from_millis(500);
 
-/// What the tasks take over.
+/// The queues and resources that the tasks take ownership of.
 pub(super) struct Running {
     pub(super) inputs: engine::Inputs,
     pub(super) stream_inputs: streams::Inputs,
@@ -39,7 +39,6 @@ pub(super) struct Running {
     pub(super) presence_keys: Arc<redis_presence::Keys>,
 }
 
-/// Starts all of them.
 pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut Supervisor) {
     let parts = engine_task::Parts {
         name: node.name.clone(),

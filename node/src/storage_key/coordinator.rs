@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a batch, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 7;
 
-/// The handles that the task uses.
+/// The task's dependencies.
 pub(crate) struct Coordinator {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) rotation: Arc<Rotation>,
