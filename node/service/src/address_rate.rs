@@ -1,7 +1,7 @@
-//! Rates of client addresses: wrong passwords and registrations.
+//! Rate limits per client IP address, on failed logins and registrations.
 //!
-//! An address is the socket's peer, or the client that a trusted proxy reports. Behind NAT it stands for many clients, so
-//! only what is rare among honest ones is counted by it.
+//! The address is the socket's peer, or the client that a trusted proxy reports. Many clients may share one behind NAT,
+//! so only requests that are rare among honest clients are limited this way.
 
 use crate::error::{Error, Limit};
 use moka::sync::Cache;
@@ -14,12 +14,12 @@ use tim_core::rate::{Meter, Rate};
 use tim_node_runtime::clock;
 use tim_node_runtime::metrics::Metrics;
 
-/// Addresses that are remembered per rate.
+/// Maximum addresses tracked per limit.
 const ADDRESSES_MAX: u64 = 100_000;
-/// After this time a meter is full again, whatever the rate per minute, and need not be remembered.
+/// An idle meter has refilled after this time at any rate per minute, and is evicted.
 const REMEMBERED: Duration = Duration::from_secs(90);
 
-/// One rate, for every address.
+/// One rate limit, with a meter per address.
 #[derive(Debug)]
 pub struct AddressRate {
     limit: Limit,
@@ -27,14 +27,13 @@ pub struct AddressRate {
     meters: Cache<IpAddr, Arc<Mutex<Meter>>>,
 }
 
-/// The rates of client addresses.
 #[derive(Debug)]
 pub struct AddressRates {
     pub failed_logins: AddressRate,
     pub registrations: AddressRate,
 }
 
-/// Whom an address stands for: whoever has an IPv6 address has all of its /64.
+/// Returns the key that an address is limited by: its /64 prefix for IPv6, because one user controls all of it.
 pub fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -46,7 +45,7 @@ pub fn network(address: IpAddr) -> IpAddr {
 }
 
 impl AddressRate {
-    /// So many per minute from each address, as the key of the configuration says; 0: no limit.
+    /// Allows `value` requests per minute and address; 0 means no limit. `key` is the configuration key.
     pub fn per_minute(key: &'static str, value: u32) -> Self {
         Self {
             limit: Limit { key, value },
@@ -62,7 +61,7 @@ impl AddressRate {
         self.meters.get_with(network(address), Arc::default)
     }
 
-    /// Whether one more may come from the address, without counting it.
+    /// Checks the limit without counting a request.
     pub fn look(&self, address: IpAddr, metrics: &Metrics) -> Result<(), Error> {
         let Some(rate) = &self.rate else { return Ok(()) };
         let looked = self.meter(address).lock().look(rate, clock::now());
@@ -75,7 +74,7 @@ impl AddressRate {
         })
     }
 
-    /// Counts one, if there is room.
+    /// Counts a request, or fails if it exceeds the limit.
     pub fn take(&self, address: IpAddr, metrics: &Metrics) -> Result<(), Error> {
         let Some(rate) = &self.rate else { return Ok(()) };
         let taken = self.meter(address).lock().take(rate, clock::now());
@@ -109,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_its_network_and_others_are_not_in_its_way() {
+    fn limit_applies_per_ipv4_address_and_ipv6_prefix() {
         let metrics = Metrics::default();
         let rate = AddressRate::per_minute("limits.test", 2);
         let address = |text: &str| text.parse::<IpAddr>().unwrap();

@@ -1,5 +1,5 @@
-//! Who is online of a room, for what is not stored: found once for all who stream there at the moment, since a room may have a
-//! hundred thousand members.
+//! Caches a room's online sessions for transient messages. Concurrent senders share one lookup, because a room may have
+//! 100,000 members.
 
 use crate::error::Error;
 use std::sync::Arc;
@@ -12,21 +12,20 @@ use tim_node_runtime::session::Whereabouts;
 use tim_node_runtime::{Runtime, clock};
 use tokio::sync::OnceCell;
 
-/// How long it is taken to be so.
+/// How long an audience is cached.
 pub(crate) const KNOWN_FOR: Duration = Duration::from_secs(1);
-/// Rooms whose audience is kept for that time; those of more are found by each who streams there.
+/// Maximum cached rooms. In further rooms, each sender does its own lookup.
 const ROOMS_MAX: u64 = 256;
-/// Members whose whereabouts are asked for at once.
+/// Members per presence lookup.
 const LOOKED_UP_AT_ONCE: usize = 8_192;
 
-/// The audiences of the moment.
 #[derive(Debug)]
 pub(crate) struct Audiences(ExpiringCache<RoomId, Arc<OnceCell<Audience>>>);
 
-/// Everybody who is online of a room.
+/// The open sessions of a room's members.
 #[derive(Debug, Clone)]
 pub(crate) struct Audience {
-    /// When it began to be looked for.
+    /// When the lookup began.
     pub(crate) since: Moment,
     pub(crate) sessions: Arc<Whereabouts>,
 }
@@ -38,7 +37,7 @@ impl Default for Audiences {
 }
 
 impl Audiences {
-    /// The audience of a room of so many members.
+    /// Returns a room's audience. `members` is the room's size.
     pub(crate) async fn of(&self, runtime: &Runtime, room: &RoomId, members: u32) -> Result<Audience, Error> {
         let known = self.0.get_with(room.clone(), Arc::default);
         let found = known

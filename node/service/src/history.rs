@@ -16,18 +16,18 @@ use tim_wire::extension::TimHistoryItem;
 /// Maximum undelivered messages read from one conversation.
 const WAITING_MAX: u32 = 1_000;
 
-/// Whose history.
+/// The conversation whose history is read.
 #[derive(Debug)]
 pub enum Of {
-    /// Of the chat with another account.
+    /// The direct conversation with an account.
     Peer(AccountId),
-    /// Of a room, for its members.
+    /// A room, as a member sees it.
     Room(RoomId),
-    /// Of a room, for who may see everything.
+    /// A room, without restrictions, for administrators.
     AnyRoom(RoomId),
 }
 
-/// Which part of a history.
+/// The requested page of a history.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked {
     range: HistoryRange,
@@ -35,7 +35,8 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// What is not above 0 says nothing; a number counts before a time, in Unix nanoseconds.
+    /// Values below 1 leave a bound unset. The message number `newest` takes precedence over `not_after_ns`, in Unix
+    /// nanoseconds.
     pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
         let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Mid);
         Self {
@@ -49,7 +50,7 @@ impl Asked {
         }
     }
 
-    /// Asks for the messages after `mid` instead, oldest first.
+    /// Selects the messages after `mid` instead, oldest first.
     #[must_use]
     pub fn after(self, mid: Mid) -> Self {
         let range = HistoryRange::After(mid);

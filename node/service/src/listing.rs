@@ -6,7 +6,8 @@ use tim_core::placement;
 use tim_node_runtime::databases::Databases;
 use tim_store::{Listed, ListedConversation, Listing};
 
-/// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters nobody's list.
+/// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters no other
+/// account's list.
 pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &AccountId) -> Result<(), Error> {
     list_direct(databases, from, to).await?;
     list_direct(databases, to, from).await

@@ -31,7 +31,7 @@ impl Unmoderated {
     }
 }
 
-/// What the hook must know of a command besides its draft.
+/// The details of a command that the hook needs besides its draft.
 #[derive(Debug)]
 pub(crate) struct Subject {
     kind: Kind,

@@ -1,8 +1,8 @@
-//! Accounts that come and go in the whole cluster, for those who watch: administrators' connections on any node.
+//! A cluster-wide feed of presence changes for watchers: admin API connections on any node.
 //!
-//! Each node finds out of its own sessions whether an account has come or gone ([`crate::comings`]), and only while
-//! somebody watches. A node with watchers listens to itself and, over one stream each, to every other node. What is not
-//! heard is not repeated: a watcher that cannot keep up is told that it has missed something, and ends.
+//! Each node publishes the changes that it detects ([`crate::comings`]), but only while it has a subscriber. A node
+//! with watchers subscribes to itself and, over one stream each, to every other node. Missed events are not replayed: a
+//! watcher that lags gets an error and ends.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,26 +13,25 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 
-/// News that may wait for one who watches; who is further behind has missed some.
+/// Maximum events buffered for a watcher before it misses some.
 const WAITING_MAX: usize = 4_096;
-/// Wait before a node that does not answer is asked again.
+/// Backoff before reconnecting to a node.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Somebody came or went.
+/// An account went online or offline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct News {
     pub account: AccountId,
-    /// It has come; else it has gone.
     pub online: bool,
 }
 
-/// The news of this node, and those of all.
+/// The presence changes of this node and of the whole cluster.
 #[derive(Debug)]
 pub struct OnlineNews {
     runtime: Arc<Runtime>,
     own: broadcast::Sender<News>,
     all: broadcast::Sender<News>,
-    /// How many on this node watch the whole cluster.
+    /// The number of [`Watcher`]s on this node.
     watchers: watch::Sender<usize>,
 }
 
@@ -47,38 +46,38 @@ impl OnlineNews {
     }
 }
 
-/// Somebody who watches the whole cluster.
+/// A subscription to the whole cluster's presence changes.
 #[derive(Debug)]
 pub struct Watcher {
     news: broadcast::Receiver<News>,
     source: Arc<OnlineNews>,
 }
 
-/// Not everything was heard.
+/// The watcher has lagged and missed events.
 #[derive(Debug)]
 pub struct Missed;
 
 impl OnlineNews {
-    /// Whether it has to be found out who comes and goes here.
+    /// Returns whether this node's changes have a subscriber.
     pub fn is_watched(&self) -> bool {
         self.own.receiver_count() > 0
     }
 
-    /// An account has come to this node as to the first, or has gone and is nowhere else.
+    /// Publishes that an account has opened its first session, or closed its last one.
     pub fn tell(&self, account: &AccountId, online: bool) {
         let account = account.clone();
-        // Nobody may listen.
+        // There may be no subscriber.
         let _ = self.own.send(News { account, online });
     }
 
-    /// What this node finds out, from now on.
+    /// Subscribes to the changes that this node detects.
     pub fn of_this_node(&self) -> broadcast::Receiver<News> {
         self.own.subscribe()
     }
 }
 
 impl Watcher {
-    /// Watches from now on; other nodes are heard once they have been reached.
+    /// Starts watching. Other nodes' events arrive once their streams are connected.
     pub fn new(source: &Arc<OnlineNews>) -> Self {
         let news = source.all.subscribe();
         source.watchers.send_modify(|count| *count += 1);
@@ -88,7 +87,6 @@ impl Watcher {
         }
     }
 
-    /// The next news.
     #[crate::boxed]
     pub async fn next(&mut self) -> Result<News, Missed> {
         self.news.recv().await.map_err(|_| Missed)
@@ -102,7 +100,7 @@ impl Drop for Watcher {
     }
 }
 
-/// Listens to all nodes while somebody watches here.
+/// Subscribes to all nodes while this node has a watcher.
 #[crate::boxed]
 pub async fn follow(source: Arc<OnlineNews>) {
     let mut watchers = source.watchers.subscribe();
@@ -117,10 +115,10 @@ pub async fn follow(source: Arc<OnlineNews>) {
     }
 }
 
-/// To this node and to the others, whichever there are; ends only when it is dropped.
+/// Subscribes to this node and to every other member, following membership changes. Runs until it is dropped.
 async fn listen(source: &Arc<OnlineNews>) {
     let mut members = source.runtime.members.clone();
-    // All end with this one.
+    // Dropping the set aborts its tasks.
     let mut tasks = JoinSet::new();
     tasks.spawn(hear_own(Arc::clone(source)));
     let mut heard: HashMap<NodeName, tokio::task::AbortHandle> = HashMap::new();
@@ -155,7 +153,7 @@ async fn hear_own(source: Arc<OnlineNews>) {
     let mut news = source.of_this_node();
     loop {
         match news.recv().await {
-            // Nobody may listen any more.
+            // The last watcher may be gone.
             Ok(news) => drop(source.all.send(news)),
             Err(broadcast::error::RecvError::Lagged(missed)) => {
                 tracing::warn!(missed, "presence events were dropped");

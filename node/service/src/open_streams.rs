@@ -1,4 +1,4 @@
-//! What the streamed messages of a node share: their count, and the batches in which they are checked.
+//! The state that a node's streamed messages share: their count, and the batches in which they are checked.
 
 use crate::error::Error;
 use parking_lot::Mutex;

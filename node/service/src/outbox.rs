@@ -30,7 +30,7 @@ pub trait Consumer: Send + Sync {
 
     fn limits(&self) -> Limits;
 
-    /// Delivers a batch. Returns why not if it cannot even try.
+    /// Delivers a batch. Fails with the reason if it cannot make an attempt.
     async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String>;
 
     /// Receives the state of one database's queue after each step.
@@ -157,7 +157,7 @@ impl Outbox {
     /// Runs a step and updates `waiting`. Returns `None` if the database cannot be read or the consumer cannot try.
     async fn step(&self, step: Step<Position>, waiting: &mut Waiting) -> Option<Outcome<Position>> {
         if self.runtime.databases.trouble_at(&self.database).is_some() {
-            // Reported elsewhere.
+            // The database's outage is reported elsewhere.
             return None;
         }
         let database = self.runtime.databases.store().database(&self.database).ok()?;

@@ -82,8 +82,8 @@ impl Service {
         .await
     }
 
-    /// Tells an account's friends that its last session has ended, or that it is online after all. Returns whether that succeeded.
-    /// Each data centre detects this itself and notifies its own sessions.
+    /// Notifies an account's friends that its last session has ended, or that it is online after all. Returns whether
+    /// that succeeded. Each data centre detects this itself and notifies its own sessions.
     pub(crate) async fn send_notice(
         &self,
         account: &AccountId,

@@ -1,4 +1,4 @@
-//! On whose behalf a command runs.
+//! The identity on whose behalf a command runs.
 
 use std::borrow::Cow;
 use std::sync::Arc;

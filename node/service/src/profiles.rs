@@ -9,10 +9,11 @@ use tim_core::id::AccountId;
 use tim_store::Account;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
-/// Largest profile in its stored form.
+/// Maximum size of a stored profile.
 pub(crate) const PROFILE_BYTES_MAX: usize = 64 << 10;
 
-/// The stored profile, and when the account was made. One that cannot be read counts as empty: it can be written anew.
+/// Returns the stored profile with the account's creation time. An unreadable one counts as empty, so that it can be
+/// overwritten.
 pub fn profile(account: &Account) -> TimUserBean {
     let stored = TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift);
     TimUserBean {
@@ -61,7 +62,7 @@ fn merged(present: TimUserBean, given: &TimUserBean) -> TimUserBean {
         gender: given.gender.or(present.gender),
         cover: given.cover.or(present.cover),
         area: given.area.or(present.area),
-        // The account's own, whatever a client says.
+        // A client cannot change this.
         create_time: present.create_time,
         photo_tid_album: given.photo_tid_album.or(present.photo_tid_album),
         extend: given.extend.or(present.extend),

@@ -1,7 +1,7 @@
-//! Old messages go by themselves: per database one walk after another, each done by the node whose turn it is.
+//! Deletes expired messages. The node that owns a database scans it repeatedly.
 //!
-//! A walk is slow on purpose: a page, a pause, the next page. Where it was is kept in memory alone; a node that takes over
-//! begins anew, which costs reading.
+//! A scan is deliberately slow, with a pause after each page. Its position is kept only in memory, so a new owner
+//! starts from the beginning, which costs only reads.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,16 +12,15 @@ use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Keep, Retention};
 use tim_telemetry::{Counter, attribute, counter, names};
 
-/// How often it is looked for databases that were added, and whose turn it is.
+/// How often to check for new databases and changes of ownership.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Wait after a page that could not be read.
+/// Mean backoff after a failed page.
 const RETRY_MS: u64 = 5_000;
 
-/// What is told of the walks.
+/// The metrics of the retention scans.
 #[derive(Debug)]
 pub struct Walks {
     removed: Counter,
-    /// When the last whole walk of this node has ended, in Unix seconds.
     ended: Mutex<BTreeMap<DatabaseName, u64>>,
 }
 
@@ -35,13 +34,13 @@ impl Default for Walks {
 }
 
 impl Walks {
-    /// When the last whole walk over each database has ended, in Unix seconds; of those that this node has walked.
+    /// Returns when this node last completed a scan of each database, in Unix seconds.
     pub fn ended(&self) -> Vec<(DatabaseName, u64)> {
         self.ended.lock().clone().into_iter().collect()
     }
 }
 
-/// The configuration in the store's units.
+/// Converts the configuration to the store's units.
 fn retention(config: &tim_config::Retention) -> Retention {
     let set = |value: u64| (value > 0).then_some(value);
     let nanoseconds = |seconds: u64| {
@@ -60,12 +59,12 @@ fn retention(config: &tim_config::Retention) -> Retention {
     }
 }
 
-/// Walks until the process ends.
+/// Scans until the process ends.
 #[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>, walks: Arc<Walks>) {
     let retention = retention(&runtime.config.storage.retention);
     if !retention.is_on() {
-        // Everything is kept.
+        // No retention limit is set.
         return std::future::pending().await;
     }
     let mut walked = BTreeSet::new();
@@ -126,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_said_is_kept() {
+    fn unset_limits_keep_messages() {
         assert!(!retention(&tim_config::Retention::default()).is_on());
         let config = tim_config::Retention {
             direct_seconds: 3_600,

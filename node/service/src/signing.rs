@@ -3,10 +3,10 @@
 use aws_lc_rs::hmac;
 use std::path::Path;
 
-/// Longest secret that is read.
+/// Maximum size of a secret.
 const SECRET_BYTES_MAX: usize = 4_096;
 
-/// The headers that let the receiver see that we sent this body, and when. `docs/how-to/webhooks.md` tells how.
+/// Returns the headers with which a receiver verifies a body's origin and time. See `docs/how-to/webhooks.md`.
 pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&'static str, String)> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
     let mut context = hmac::Context::with_key(&key);
@@ -41,7 +41,7 @@ mod tests {
 
     /// The value that `printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac secret` prints.
     #[test]
-    fn the_signature_is_what_receivers_compute() {
+    fn signature_matches_openssl_hmac() {
         let headers = signature(b"secret", 1_700_000_000, br#"{"a":1}"#);
         assert_eq!(headers[0], ("tim-timestamp", "1700000000".to_owned()));
         assert_eq!(
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_secret_is_a_line_of_a_file() {
+    async fn secret_is_read_without_its_line_ending() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
         std::fs::write(&file, "hush\n").unwrap();

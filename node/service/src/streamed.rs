@@ -140,7 +140,7 @@ impl Writer {
         result.map_err(|rejection| self.shared.error(rejection))
     }
 
-    /// Ends the message as complete, if its text has the expected `length`. [`Self::outcome`] tells whether it was stored.
+    /// Ends the message as complete, if its text has the expected `length`. [`Self::outcome`] returns whether it was stored.
     pub fn finish(&self, length: Option<usize>) -> Result<(), Error> {
         let result = self.shared.update(|stream, _, _| stream.finish(length));
         result.map_err(|rejection| self.shared.error(rejection))

@@ -15,13 +15,13 @@ const BOT_METERS_MAX: u64 = 100_000;
 /// A bot's meter restarts after this time, which allows one more burst.
 const BOT_METER_LIFETIME: Duration = Duration::from_mins(10);
 
-/// How often sessions, accounts, and all of a node together may ask for something, and what nobody may ask for.
+/// The request rate limits per session, account and node, and the set of disabled commands.
 #[derive(Debug)]
 pub struct Throttle {
     session: (Limit, Option<Rate>),
     account: (Limit, Option<Rate>),
     node: (Limit, Option<Rate>),
-    /// Of this node.
+    /// The meter of the whole node.
     meter: Mutex<Meter>,
     bots: ExpiringCache<(AccountId, Option<DeviceClass>), Arc<Mutex<Meter>>>,
     /// One bit per command.
@@ -50,7 +50,7 @@ impl Throttle {
         }
     }
 
-    /// Lets one request pass, or says which limit it reaches; who is refused uses nothing up.
+    /// Counts one request, or returns the first limit that it exceeds. A refused request counts against no limit.
     pub fn take(
         &self,
         session: &mut Meter,
@@ -81,7 +81,7 @@ impl Throttle {
         self.bots.get_with((account.clone(), device), Arc::default)
     }
 
-    /// Whether a command is switched off.
+    /// Returns whether a command is disabled.
     pub fn is_off(&self, number: u8) -> bool {
         1_u128
             .checked_shl(u32::from(number))
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_limit_reached_is_named_and_a_refusal_uses_nothing_up() {
+    fn refusal_names_the_first_limit_and_is_not_counted() {
         let mut config = NodeConfig::default();
         config.limits.session_requests_per_second = 3;
         config.limits.account_requests_per_second = 4;
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_listed_is_off() {
+    fn only_listed_commands_are_disabled() {
         let mut config = NodeConfig::default();
         config.sessions.commands_off = vec![22, 97];
         let throttle = Throttle::new(&config);

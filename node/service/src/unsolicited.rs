@@ -1,4 +1,4 @@
-//! Limits on what an account can cause without the consent of those who receive it.
+//! Limits on requests that reach other accounts without their consent.
 
 use crate::command::Command;
 use crate::error::{Error, Limit};

@@ -1,28 +1,27 @@
-//! Who presents passwords and tokens, and what wrong ones cost.
+//! The source of a login attempt, and the rate limit on failed attempts.
 
 use super::Accounts;
 use crate::address_rate::network;
 use crate::error::Error;
 use std::net::IpAddr;
 
-/// For whom a password or a token is looked at.
+/// The party that presents a password or token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Asker {
-    /// A client, known by the network of its address.
+    /// A client, identified by the network of its IP address.
     Client(IpAddr),
-    /// A program of an administrator: it asks for many people, so that their wrong passwords are no guesses of its own.
+    /// An admin API caller. It acts for many users, so their wrong passwords do not count against it.
     Administrator,
 }
 
 impl Asker {
-    /// The client at an address.
     pub fn client(address: IpAddr) -> Self {
         Self::Client(network(address))
     }
 }
 
 impl Accounts {
-    /// Whether whoever asks may be wrong once more.
+    /// Fails if the requester has reached its limit of failed logins.
     pub(super) fn may_guess(&self, asker: Asker) -> Result<(), Error> {
         match asker {
             Asker::Client(network) => self
@@ -33,10 +32,10 @@ impl Accounts {
         }
     }
 
-    /// Counts what was wrong.
+    /// Counts a failed login.
     pub(super) fn guessed_wrong(&self, asker: Asker) {
         if let Asker::Client(network) = asker {
-            // Of those that were looked at together the last ones find no room, which counts as well.
+            // Concurrent attempts may have reached the limit already.
             let _ = self
                 .address_rates
                 .failed_logins

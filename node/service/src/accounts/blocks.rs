@@ -1,10 +1,11 @@
 //! Blocked accounts: they cannot log in, and their sessions end on every node at once.
 //!
-//! The row in the database decides; every node is told so that it acts at once. A node that is not reached finds the row
-//! by itself a little later. A login that was decided just before the block is caught where its session begins: either
-//! that sees the news, or who brings the news sees the session. News count only for logins that were under way when
-//! they came: later ones have asked the database, which also knows of blocks that were lifted without this node being
-//! told.
+//! The database row is authoritative. Every node is also notified, so that it acts at once; a node that misses the
+//! notification finds the row by polling. A login that was accepted just before the block is caught when its session
+//! starts: either the session sees the notification, or the notification's handler sees the session.
+//!
+//! A notification applies only to logins that were in progress when it arrived. Later logins query the database, which
+//! also reflects unblocks that this node has missed.
 
 use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
@@ -20,36 +21,36 @@ use tim_node_runtime::{Runtime, clock, random};
 use tim_store::Block;
 use tokio::time::Instant;
 
-/// News that are kept, and for how long: longer than any login takes.
+/// How many notifications are cached, and for how long: longer than any login takes.
 const NEWS_MAX: u64 = 100_000;
 const NEWS_KEPT: Duration = Duration::from_secs(120);
-/// How long another node may take to end the sessions of an account.
+/// Timeout for another node to end an account's sessions.
 const TELL_LIMIT: Duration = Duration::from_secs(2);
-/// How often a node looks for blocks that it was not told of.
+/// Mean interval between polls for blocks whose notification was missed.
 const LOOK_INTERVAL_MS: u64 = 30_000;
-/// It looks at those that were said within this time: clocks differ, and databases are away for a while.
+/// A poll reads the blocks written within this time, which allows for clock skew and database outages.
 const LOOK_BACK_MS: i64 = 15 * 60 * 1_000;
-/// Most blocks of one database in one look, and in one list.
+/// Maximum blocks read from one database per poll or listing.
 const LISTED_MAX: usize = 100_000;
 
-/// Why an account was not blocked, or its block not lifted.
+/// Why blocking or unblocking an account failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
-    /// There is none of that name; nothing was changed.
+    /// Nothing was changed.
     #[error("there is no such account")]
     NoSuchAccount,
-    /// The database cannot do it now, or it is not known whether it did. It may be done again.
+    /// The database is unavailable, or the outcome is unknown. Safe to retry.
     #[error("{0}")]
     Database(Report),
-    /// Who knows the users cannot be asked now; nothing was changed.
+    /// The external user system is unavailable. Nothing was changed.
     #[error(transparent)]
     Users(Error),
-    /// The block cannot be lifted; nothing was changed.
+    /// The block cannot be lifted. Nothing was changed.
     #[error("the account's name was created twice")]
     CreatedTwice,
 }
 
-/// What this node has been told lately: until when accounts are blocked, and when it was told.
+/// Recent block notifications: when each block ends, and when this node was notified.
 #[derive(Debug)]
 pub struct BlockNews(ExpiringCache<AccountId, (i64, Instant)>);
 
@@ -60,19 +61,20 @@ impl Default for BlockNews {
 }
 
 impl BlockNews {
-    /// An account is blocked until a time in Unix milliseconds, as the database says already.
+    /// Records a stored block that ends at `until_ms`, in Unix milliseconds.
     fn tell(&self, account: &AccountId, until_ms: i64) {
         self.0.insert(account.clone(), (until_ms, clock::ordered_now()));
     }
 
-    /// Until when an account is blocked, as far as this node was told since a login began.
+    /// Returns when an account's block ends, if this node was notified of it after a login had `begun`.
     pub fn until(&self, account: &AccountId, begun: Instant) -> Option<i64> {
         let (until_ms, told) = self.0.get(account)?;
         (told >= begun && until_ms > clock::wall_ms()).then_some(until_ms)
     }
 }
 
-/// Blocks an account until a time in Unix milliseconds; the nodes that could not be told, which find out by themselves.
+/// Blocks an account until `until_ms`, in Unix milliseconds. Returns the nodes that could not be notified, which find
+/// the block by polling.
 #[crate::boxed]
 pub async fn block(
     accounts: &Accounts,
@@ -105,7 +107,7 @@ pub async fn block(
     revoked.map(|()| untold).map_err(BlockError::Database)
 }
 
-/// Whether there is somebody to block. Users that are elsewhere have no row here before their first login.
+/// Returns whether the account exists. An external user has no row before its first login.
 async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, BlockError> {
     if accounts
         .find(account)
@@ -127,13 +129,12 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     Ok(is_elsewhere)
 }
 
-/// Lifts a block.
 #[crate::boxed]
 pub async fn unblock(accounts: &Accounts, account: &AccountId) -> Result<Vec<NodeName>, BlockError> {
     block(accounts, account, 0).await
 }
 
-/// All blocks that are in force, of all databases of the map; those of a range that is just moving may be missing.
+/// Lists the active blocks in all databases. Those in a slot range that is being moved may be missing.
 #[crate::boxed]
 pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     let mut all = Vec::new();
@@ -155,7 +156,7 @@ pub(super) async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms:
     untold
 }
 
-/// Tells every node that an account is deleted; those that could not be told.
+/// Notifies every node that an account is deleted. Returns the nodes that could not be reached.
 #[crate::boxed]
 pub async fn tell_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
     // Before the deletion task wakes, because it releases the address.
@@ -165,7 +166,7 @@ pub async fn tell_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeN
 }
 
 async fn tell_others(runtime: &Runtime, account: &AccountId, ending: Ending) -> Vec<NodeName> {
-    // Also those that leave: they have sessions until they have left.
+    // Includes leaving nodes, which have sessions until they have left.
     let others: Vec<NodeName> = runtime.members.borrow().nodes().keys().cloned().collect();
     let told = others
         .into_iter()
@@ -181,7 +182,7 @@ async fn tell_others(runtime: &Runtime, account: &AccountId, ending: Ending) -> 
     told.into_iter().flatten().collect()
 }
 
-/// Takes the news: whoever of the account is here is told to stay away. How many sessions.
+/// Handles a block notification by logging out the account's sessions on this node. Returns their number.
 pub fn end_here(accounts: &Accounts, account: &AccountId, until_ms: i64) -> usize {
     accounts.block_news.tell(account, until_ms);
     if until_ms <= clock::wall_ms() {
@@ -194,13 +195,13 @@ pub fn end_here(accounts: &Accounts, account: &AccountId, until_ms: i64) -> usiz
 
 fn log_out(runtime: &Runtime, sessions: &[SessionId]) {
     for session in sessions {
-        // It may have ended by itself.
+        // The session may have closed already.
         let _ = runtime.sessions.post(*session, Input::LogOut);
     }
 }
 
-/// Ends the sessions here of an account that was blocked when a list was read. The database is asked once more, behind
-/// the look at the sessions: the block may have been lifted since, and the account have logged in again.
+/// Logs out the local sessions of an account that a poll found blocked. It queries the database again after listing the
+/// sessions, because the block may have been lifted and the account may have logged in since.
 async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
     let sessions = runtime.local_accounts.sessions_of(account);
     if sessions.is_empty() {
@@ -211,7 +212,7 @@ async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
     }
 }
 
-/// Looks for blocks that this node was not told of, until the process ends.
+/// Polls for blocks whose notification this node missed, until the process ends.
 #[crate::boxed]
 pub async fn follow(runtime: Arc<Runtime>) {
     loop {
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn news_count_for_logins_that_were_under_way_when_they_came() {
+    fn block_notice_applies_only_to_logins_in_progress() {
         let news = BlockNews::default();
         let account = AccountId::new("bob").unwrap();
         let until_ms = clock::wall_ms() + 3_600_000;
@@ -251,7 +252,11 @@ mod tests {
         news.tell(&account, until_ms);
         assert_eq!(news.until(&account, before), Some(until_ms));
         let after = clock::ordered_now();
-        assert_eq!(news.until(&account, after), None, "the database was asked since");
+        assert_eq!(
+            news.until(&account, after),
+            None,
+            "a later login reads the database"
+        );
         news.tell(&account, 0);
         assert_eq!(news.until(&account, before), None, "lifted");
     }

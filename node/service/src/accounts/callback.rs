@@ -1,5 +1,7 @@
-//! Somebody outside is shown who comes, and may refuse it: every name with its password, whether for a login or for a login
-//! token, and every token of another user system. Who comes with a token of the cluster has been shown when it was made.
+//! The login callback: an HTTP endpoint that may reject logins.
+//!
+//! It receives every name and password, whether for a login or for a login token, and every JWT. It is not called for
+//! the cluster's own login tokens, which were checked when they were issued.
 
 use super::jwt::Identity;
 use super::{Accounts, Asker};
@@ -14,14 +16,14 @@ use tim_node_runtime::board::{Board, Effect, Place};
 use tim_wire::{Encoding, TimAuth, WireStruct};
 use tokio::sync::Semaphore;
 
-/// First byte of an answer that lets a login go on.
+/// First byte of a response that accepts the login.
 const ACCEPTED: u8 = 1;
-/// States of an answer that say no by themselves: unauthorized, and forbidden.
+/// HTTP statuses that reject the login regardless of the body.
 const NO: [u16; 2] = [401, 403];
-/// Largest answer in bytes; all but the first are of no use.
+/// Maximum response size. Only the first byte is used.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Asks somebody outside.
+/// The client of the login callback.
 pub(super) struct Callback {
     url: String,
     outgoing: Outgoing,
@@ -40,7 +42,7 @@ impl std::fmt::Debug for Callback {
 }
 
 impl Callback {
-    /// Nothing, where nobody is to be asked.
+    /// Returns `None` if no callback is configured.
     pub(super) fn new(config: &LoginCallback, board: Arc<Board>) -> Option<Self> {
         (!config.url.is_empty()).then(|| Self {
             url: config.url.clone(),
@@ -50,10 +52,7 @@ impl Callback {
         })
     }
 
-    /// Whether a login may go on.
-    ///
-    /// # Errors
-    /// Nobody has answered, or too many are asked about.
+    /// Returns whether the endpoint accepts the login. Fails if it does not respond, or too many calls are pending.
     async fn ask(&self, auth: &TimAuth) -> Result<bool, Error> {
         let place = self.places.try_acquire();
         let _place = place.map_err(|_| {
@@ -76,7 +75,7 @@ impl Callback {
         }
     }
 
-    /// The first byte of what was answered; nothing where that was a no without one.
+    /// Returns the first byte of the response, or `None` for an empty body or a rejecting status.
     async fn answer(&self, auth: &TimAuth) -> Result<Option<u8>, String> {
         let request = Request::post(&self.url)
             .header("content-type", "application/json")
@@ -102,7 +101,7 @@ impl Accounts {
         self.ask_callback(shown, asker).await
     }
 
-    /// The same for a verified JWT. Its claims replace the name and domain that the client gave.
+    /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the client gave.
     pub(super) async fn callback_agrees_to_jwt(
         &self,
         (auth, identity): (&TimAuth, &Identity),

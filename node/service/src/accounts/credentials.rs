@@ -116,7 +116,7 @@ impl Accounts {
         Box::pin(self.issue(holder, Purpose::Login, seconds, Some(stamp))).await
     }
 
-    /// Registers a named device, and issues a bot's credential for it in place of its earlier one.
+    /// Registers a named device and issues a bot credential for it, replacing any earlier one.
     #[crate::boxed]
     pub async fn issue_bot_credential(
         &self,
@@ -211,7 +211,7 @@ impl Accounts {
         Err(refused(ErrorCode::Interface, detail))
     }
 
-    /// `granted` is the stamp of the session that asks.
+    /// `granted` is the stamp of the requesting session.
     async fn issue(
         &self,
         holder: Holder,
@@ -241,7 +241,8 @@ impl Accounts {
         };
         let issue = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| list.issue(&credential);
         let is_issued = Box::pin(databases.change_devices(account, &issue)).await? == Some(true);
-        // A revocation after the write revokes the credential. After an earlier one, nobody may learn the token.
+        // A revocation after the write revokes the credential. After an earlier revocation, the token must not be
+        // returned.
         if !is_issued || revocation::current_stamp(&self.runtime, account).await? != Some(access.stamp) {
             return Err(match granted {
                 Some(_) => Error::WrongToken,

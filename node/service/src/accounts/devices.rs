@@ -1,9 +1,9 @@
-//! Whether an account may have another session: asked of the presence registry before a login is accepted.
+//! Enforces the session limits at login, using the presence registry.
 //!
-//! The registry is a moment late: it may still know sessions that have ended, or whose node has died and is not yet
-//! declared dead. So before a login is refused, the nodes of those that are in its way are asked whether they live, and
-//! a client that comes back at once is given a moment for its old session to end. Who has changed networks leaves a
-//! session behind that nobody knows to be dead: its client is asked for a sign of life.
+//! The registry lags: it may list sessions that have ended, or whose node has died but is not yet marked as failed. So
+//! before a login is refused, the nodes of the conflicting sessions are queried, and a client that reconnects at once
+//! gets a moment for its old session to end. A client that has changed networks leaves a half-open session behind,
+//! which is pinged.
 
 use super::named_devices::LoginDevice;
 use crate::error::{Error, Limit};
@@ -14,9 +14,9 @@ use tim_core::presence::{DeviceLimit, DeviceLimits, Registration, SessionEntry, 
 use tim_core::time::Moment;
 use tim_node_runtime::{Runtime, clock};
 
-/// How long a login that is too much waits for a session that is just ending.
+/// How long a login over the limit waits for another session to end.
 const ENDING_LIMIT_MS: u64 = 1_500;
-/// How often it looks meanwhile.
+/// How often a waiting login checks again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// Lower bound of [`peer_timeout`].
 const PEER_TIMEOUT_MIN: Duration = Duration::from_millis(500);
@@ -27,7 +27,7 @@ fn peer_timeout(runtime: &Runtime) -> Duration {
     PEER_TIMEOUT_MIN.max(probe_timeout / 2)
 }
 
-/// The limits as the configuration says them.
+/// Returns the configured session limits.
 pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
     DeviceLimits {
         per_account: config.per_account_max as usize,
@@ -36,7 +36,8 @@ pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
     }
 }
 
-/// When the login counts from, in the account's own reckoning; waits for what is ending.
+/// Checks the session limits, waiting briefly for sessions that are ending. Returns the login time in Unix
+/// milliseconds, which orders the account's sessions.
 pub(super) async fn admit(
     runtime: &Runtime,
     account: &AccountId,
@@ -60,7 +61,7 @@ pub(super) async fn admit(
             return Ok(now_ms.max(newest.unwrap_or_default().saturating_add(1)));
         }
         if limits.reached(&known, class).is_some() {
-            // Nobody yields to a session that is no more.
+            // A dead session must not cause a refusal or an eviction.
             let gone = gone(runtime, account, &known, 0).await;
             known.retain(|entry| !gone.contains(&entry.session));
         }
@@ -72,7 +73,7 @@ pub(super) async fn admit(
             return Err(refusal(runtime, too_many));
         }
         if !std::mem::replace(&mut has_asked, true) {
-            // Others yield to nobody because of these, and are left to sleep.
+            // Only recent sessions can refuse a login, so the clients of older ones are not woken by a ping.
             known.retain(|entry| limits.is_recent(entry.logged_in_ms, now_ms));
             gone(
                 runtime,
@@ -139,8 +140,9 @@ pub(super) async fn known(runtime: &Runtime, account: &AccountId) -> Vec<Session
         .collect()
 }
 
-/// Those that their nodes do not know, or whose nodes do not answer. The registry is told: if one lives all the same, its
-/// node registers it anew. With an `answer_limit_ms` the clients of the others lose their sessions unless they answer in time.
+/// Returns the sessions that their nodes do not know or whose nodes do not respond, and removes them from the registry.
+/// A node registers a live one again. With a nonzero `answer_limit_ms`, the other sessions are pinged and closed unless
+/// their clients respond in time.
 async fn gone(
     runtime: &Runtime,
     account: &AccountId,
@@ -170,7 +172,7 @@ async fn gone(
         })
         .collect();
     if !forgotten.is_empty() {
-        // Whether or not it arrives: entries that are not renewed expire.
+        // Best effort: entries that are not renewed expire.
         let _ =
             tokio::time::timeout(peer_timeout(runtime), runtime.forget_sessions(account, forgotten)).await;
     }

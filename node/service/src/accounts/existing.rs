@@ -1,4 +1,4 @@
-//! Which accounts exist: asked of the database, and remembered for a moment.
+//! Checks whether accounts exist, with a short-lived cache.
 
 use super::Accounts;
 use crate::error::Error;
@@ -9,18 +9,17 @@ use tim_core::id::AccountId;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::AccountRow;
 
-/// Accounts known to exist that are remembered, and for how long: a node that was not told of a deletion is wrong for so
-/// long.
+/// Capacity and lifetime of the cache. A node that misses a deletion's notification is stale for this long.
 const EXISTING_MAX: u64 = 50_000;
 const EXISTING_KEPT: Duration = Duration::from_secs(60);
 /// The longest time for which replicated events may treat a deleted account as existing.
 const DELETIONS_TTL_MAX: Duration = Duration::from_secs(10);
 
-/// What was known of accounts a moment ago.
+/// Cached results about which accounts exist.
 #[derive(Debug)]
 pub(super) struct Existing {
     there: ExpiringCache<AccountId, ()>,
-    /// Those that this node was told lately to be deleted: what was read before that must not be remembered after it.
+    /// Recently deleted accounts. A read from before the deletion must not be cached after it.
     deleted: ExpiringCache<AccountId, ()>,
     /// The results of [`Accounts::deleted_among`].
     deletions: ExpiringCache<AccountId, Option<SentMessages>>,
@@ -49,7 +48,7 @@ impl Accounts {
             .ok_or(Error::NoSuchAccount)
     }
 
-    /// Forgets that an account exists.
+    /// Evicts a deleted account from the caches.
     pub fn forget(&self, account: &AccountId) {
         self.existing.deleted.insert(account.clone(), ());
         self.existing.there.invalidate(account);
@@ -80,21 +79,19 @@ impl Accounts {
         Ok(deleted)
     }
 
-    /// Whether this node was told lately that an account is deleted.
+    /// Returns whether this node was recently notified of an account's deletion.
     pub(super) fn was_told_deleted(&self, account: &AccountId) -> bool {
         self.existing.deleted.contains_key(account)
     }
 
-    /// Remembers that an account exists.
     fn remember_existing(&self, account: &AccountId) {
         self.existing.there.insert(account.clone(), ());
-        // Only now: either this sees that it was forgotten, or whoever forgets it sees this.
+        // Checked after the insert: either this sees a concurrent `forget`, or that sees the insert.
         if self.existing.deleted.contains_key(account) {
             self.existing.there.invalidate(account);
         }
     }
 
-    /// Whether an account exists.
     #[crate::boxed]
     pub async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
         if self.existing.there.contains_key(account) {
@@ -112,13 +109,13 @@ impl Accounts {
         Ok(exists)
     }
 
-    /// Whether an account has its row, by what the database says now.
+    /// Returns whether an account has a row, bypassing the cache.
     pub(super) async fn there(&self, account: &AccountId) -> Result<bool, Error> {
         let found = self.runtime.databases.find_account(account).await;
         Ok(found?.is_some())
     }
 
-    /// Whether all of some accounts exist; those that are not remembered are looked for together.
+    /// Returns whether all of the accounts exist. Uncached ones are read in one batch.
     pub async fn all_exist(&self, mut accounts: Vec<AccountId>) -> Result<bool, Error> {
         accounts.retain(|account| !self.existing.there.contains_key(account));
         if self.users.are_elsewhere() {

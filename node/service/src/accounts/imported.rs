@@ -1,5 +1,4 @@
-//! Accounts that come with hashes of another engine: the reference engine's, which are replaced by ours when their passwords are first
-//! seen.
+//! Accounts imported with upstream tim's password hashes, which are replaced with argon2id at the first login.
 
 use super::{Accounts, Asker, LoginName, passwords};
 use crate::error::Error;
@@ -9,7 +8,8 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, Created};
 use tim_wire::{StoredPassword, UnknownForm};
 
-/// What the reference engine hashes in front of a password: the eight bytes of the id, its salt, and since 2.1 the domain.
+/// Returns the prefix that upstream tim hashes before a password: the ID's eight bytes, the salt and, since 2.1, the
+/// domain.
 pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &str, stored: &str) -> Vec<u8> {
     let domain = if passwords::is_of_2_0(stored) { "" } else { domain };
     let number = runtime.ids.number_of(account.as_str());
@@ -22,7 +22,8 @@ pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &s
     .concat()
 }
 
-/// The stored form of a password that was just seen to fit: another engine's is replaced, if it is still there.
+/// Replaces an outdated hash after its password has been verified, unless it has changed meanwhile. Returns the
+/// resulting hash.
 pub(super) async fn renewed(
     accounts: &Accounts,
     account: &AccountId,
@@ -33,7 +34,7 @@ pub(super) async fn renewed(
         return stored;
     }
     let Ok(fresh) = accounts.workers.hash(asker, password.to_owned()).await else {
-        // With the next login.
+        // The next login retries.
         return stored;
     };
     let change = |account: &mut Account| {
@@ -53,7 +54,7 @@ pub(super) async fn renewed(
     }
 }
 
-/// The form in which a password from elsewhere is stored.
+/// Validates an imported hash and converts it to its stored form.
 async fn stored(text: String) -> Result<String, String> {
     match StoredPassword::of(&text).map_err(|error| error.to_string())? {
         StoredPassword::Argon2id if text.contains("keyid=") => {
@@ -65,7 +66,7 @@ async fn stored(text: String) -> Result<String, String> {
             passwords::VERIFIABLE
         )),
         StoredPassword::Checksum(checksum) => {
-            // Not on the threads that serve clients.
+            // Hashing must not block the I/O threads.
             let hashed = tokio::task::spawn_blocking(move || passwords::of_2_0(checksum)).await;
             hashed
                 .ok()
@@ -76,7 +77,7 @@ async fn stored(text: String) -> Result<String, String> {
 }
 
 impl Accounts {
-    /// Makes an account with a hash from elsewhere; one that is there stays as it is.
+    /// Creates an account with an imported hash. An existing account is left unchanged.
     #[crate::boxed]
     pub async fn import(
         &self,
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_hashes_that_logins_understand_are_taken() {
+    async fn import_accepts_only_verifiable_hashes() {
         let bcrypt = bcrypt::hash("secret", 4).unwrap();
         assert_eq!(stored(bcrypt.clone()).await.as_ref(), Ok(&bcrypt));
         let argon2id = "$argon2id$v=19$m=64,t=1,p=1$c2FsdHNhbHQ$aGFzaGhhc2hoYXNoaGFzaA";

@@ -1,4 +1,4 @@
-//! Logins of sessions.
+//! Authenticates and admits logins.
 
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
@@ -15,7 +15,7 @@ use tim_wire::TimAuth;
 use tim_wire::extension::login;
 use tokio::time::Instant;
 
-/// Who logs in, once that is proved, and what others are told of it.
+/// An authenticated account, with the details that other users see.
 #[derive(Debug)]
 pub(super) struct Authenticated {
     pub(super) account: AccountId,
@@ -31,7 +31,7 @@ pub(super) struct Authenticated {
 }
 
 impl Authenticated {
-    /// As the login says it.
+    /// Takes the domain and `extend` from the login request.
     pub(super) fn new(account: AccountId, auth: &TimAuth) -> Self {
         Self {
             account,
@@ -54,7 +54,7 @@ impl Authenticated {
     }
 }
 
-/// Who has logged in.
+/// An accepted login.
 #[derive(Debug)]
 pub struct LoggedIn {
     pub account: AccountId,
@@ -62,7 +62,7 @@ pub struct LoggedIn {
     pub extend: Option<BTreeMap<String, String>>,
     /// The `termtyp`, or the class of a named device.
     pub class: DeviceClass,
-    /// When, by the account's own reckoning.
+    /// The login time in Unix milliseconds, which orders the account's sessions.
     pub logged_in_ms: u64,
     pub grant: Grant,
     /// Whether a used token resumed an earlier session.
@@ -72,7 +72,7 @@ pub struct LoggedIn {
     pub stamp_read: Option<Instant>,
 }
 
-/// Decides a login.
+/// Authenticates a login by device credential, token or password, and admits it.
 #[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let asker = Asker::client(from);
@@ -94,12 +94,12 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     let by_token = Box::pin(accounts.by_token((auth, token), asker));
     if let Some(principal) = by_token.await? {
         match Box::pin(admit(accounts, auth, principal)).await {
-            // Another login was faster with it, perhaps the same client's, whose connection broke.
+            // Another login claimed the token first, perhaps from this client before its connection broke.
             Err(Error::WrongToken) => {}
             decided => return decided,
         }
     }
-    // Client libraries go on sending the token of an earlier login beside a password that was given since.
+    // Client libraries keep sending the token of an earlier login along with a password that was set later.
     let given = |field: &Option<String>| field.as_ref().is_some_and(|text| !text.is_empty());
     if !given(&auth.name) || !given(&auth.pwd) {
         return Err(Error::WrongToken);
@@ -120,7 +120,7 @@ fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMa
     (count == 0 || !extend.is_empty()).then_some(extend)
 }
 
-/// Whose name and password these are; missing ones are nobody's.
+/// Verifies a name and password. Missing or malformed ones count as wrong.
 async fn by_password(accounts: &Accounts, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
     match Box::pin(accounts.verify(auth, asker)).await {
         Err(Error::Invalid(_)) => Ok(None),
@@ -128,7 +128,7 @@ async fn by_password(accounts: &Accounts, auth: &TimAuth, asker: Asker) -> Resul
     }
 }
 
-/// Whether an account may have one more session now.
+/// Checks blocks and session limits, registers the device and claims the token.
 async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) -> Result<LoggedIn, Error> {
     let Authenticated {
         account,
@@ -141,7 +141,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     } = principal;
     let mut blocked = accounts.runtime.databases.blocked_until(&account).await?;
     if blocked.is_some() && accounts.replicates() {
-        // Another data centre may have lifted the block. Unless it says so, the block stands.
+        // Another data centre may have lifted the block. If it does not respond, the block stands.
         _ = Box::pin(accounts.refresh(&account)).await;
         blocked = accounts.runtime.databases.blocked_until(&account).await?;
     }

@@ -1,4 +1,4 @@
-//! Tokens that stand for a login: ours, which open one session, and those of another user system.
+//! Login tokens: the cluster's own, which open one session, and JWTs from an external issuer.
 
 use super::grants::Proof;
 use super::login::Authenticated;
@@ -12,8 +12,8 @@ use tim_node_runtime::{clock, random};
 use tim_wire::{LoginToken, Tid, TimAuth, Token};
 
 impl Accounts {
-    /// A login token for an account, and when it ends in Unix milliseconds. Domain and free map of the owner become those of
-    /// the login.
+    /// Issues a login token, and returns it with its expiry in Unix milliseconds. The login takes its domain and
+    /// `extend` from `owner`.
     #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
         // An external user may not have logged in yet, and needs a row for the stamp.
@@ -37,10 +37,10 @@ impl Accounts {
         Ok((token, expires_ms))
     }
 
-    /// Whose token it is. Nothing where it is nobody's, or not any more.
+    /// Authenticates a login by its token. Returns `None` for an unknown or expired token.
     ///
     /// # Errors
-    /// It stands for somebody who may not log in, or for somebody else than the login names; or that cannot be found out now.
+    /// The token's account may not log in or is not the one that the login names, or a dependency is unavailable.
     pub(super) async fn by_token(
         &self,
         (auth, token): (&TimAuth, &Token),
@@ -54,7 +54,7 @@ impl Accounts {
         Box::pin(self.by_own_token((auth, token), asker)).await
     }
 
-    /// By a token of another user system; the account is made where there is none yet.
+    /// Authenticates by a JWT, and creates the account if necessary.
     async fn by_foreign_token(
         &self,
         tokens: &jwt::Tokens,
@@ -92,7 +92,7 @@ impl Accounts {
         }))
     }
 
-    /// By one of ours: an unused one, or a used one that resumes its session.
+    /// Authenticates by one of the cluster's tokens: an unused one, or a used one that resumes its session.
     async fn by_own_token(
         &self,
         (auth, token): (&TimAuth, &Token),
@@ -128,7 +128,7 @@ impl Accounts {
         }
         let current = revocation::current_stamp(&self.runtime, &account).await?;
         let current = current.ok_or(Error::WrongToken)?;
-        // What the token was made with was checked then, if anything was; the login says the rest.
+        // The token's domain and `extend` were checked when it was issued. The login supplies only the missing ones.
         Ok(Some(Authenticated {
             account,
             domain: owner.domain.or_else(|| auth.domain.clone()),
@@ -136,8 +136,7 @@ impl Accounts {
             stamp: Some(current),
             reread: None,
             proof: Proof::Token,
-            // Not taken yet: who has named somebody else by mistake, is to come again later, or came while a database was away, has
-            // another try.
+            // Not claimed yet, so the client can retry after a wrong name, a rate limit or a database outage.
             token: Some(Presented {
                 token,
                 is_revoked: state.stamp.is_some_and(|stamp| stamp < current),
@@ -146,8 +145,8 @@ impl Accounts {
         }))
     }
 
-    /// Whether a login names the owner of its token, if it names anybody: one generation of clients does. It says the name
-    /// that the token was asked for with, which is the account's id where a backend asked by that.
+    /// Returns whether a login names the token's owner or no user at all. One generation of clients sends the name that
+    /// the token was requested with, which is the account ID if a backend requested it by ID.
     async fn names_owner(&self, auth: &TimAuth, owner: &Tid) -> Result<bool, Error> {
         let given = |text: &&str| !text.is_empty();
         let Some(name) = auth.name.as_deref().filter(given) else {

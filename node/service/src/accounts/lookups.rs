@@ -50,8 +50,8 @@ impl Accounts {
         }
     }
 
-    /// Fetches an account that is missing here from the registrar, and stores it. Fails if only the registrar could tell that
-    /// there is none, and it does not respond.
+    /// Fetches an account that is missing here from the registrar, and stores it. Fails if the registrar does not
+    /// respond and only it could confirm that the account does not exist.
     pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(None);
@@ -64,7 +64,7 @@ impl Accounts {
             Ok(Some(record)) => self.merge(&record, registrar).await?,
             Ok(None) => return Ok(None),
             Err(_) => {
-                // An external user system decides by itself who exists.
+                // An external user system decides which accounts exist.
                 let is_known = self.users.are_elsewhere()
                     || !ids.is_valid(id.as_str())
                     || self.runtime.databases.is_deleted(id).await?;

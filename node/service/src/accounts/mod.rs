@@ -52,7 +52,7 @@ use tim_node_runtime::coalescing::CoalescingQueue;
 use users::Users;
 pub use verification::Verified;
 
-/// Longest login name, domain and password in bytes.
+/// Maximum length of a login name, domain or password.
 const CREDENTIAL_BYTES_MAX: usize = 256;
 
 /// The account use cases, with their caches and workers.
@@ -64,7 +64,6 @@ pub struct Accounts {
     existing: Existing,
     lookups: lookups::Lookups,
     pub deletion_news: DeletionNews,
-    /// Blocks that this node was told of lately.
     pub block_news: BlockNews,
     /// The stamps and login tokens of this node's sessions.
     pub grants: Arc<grants::Grants>,
@@ -74,11 +73,10 @@ pub struct Accounts {
     find_rates: finding::FindRates,
     /// The accounts whose `profile` event has yet to be sent.
     pub(crate) profile_changes: CoalescingQueue<AccountId, ()>,
-    /// Tokens of another user system, where such are taken.
+    /// Present if a JWT issuer is configured.
     tokens: Option<jwt::Tokens>,
-    /// Whose the users are.
     pub users: Users,
-    /// Who is asked about every login, where somebody is.
+    /// Present if a login callback is configured.
     callback: Option<Callback>,
 }
 
@@ -96,7 +94,7 @@ impl From<HashError> for Error {
 }
 
 impl Accounts {
-    /// `password_tags`: the key of what is remembered of passwords, the same on every node.
+    /// `password_tags` is the HMAC key of the password cache, which is the same on every node.
     pub fn new(runtime: &Arc<Runtime>, password_tags: hmac::Key) -> anyhow::Result<Self> {
         let (config, board) = (&runtime.config, &runtime.board);
         let passwords = &config.accounts.passwords;

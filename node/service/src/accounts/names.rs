@@ -68,7 +68,7 @@ impl Accounts {
         let Some(binding) = name.binding().filter(|_| account.name.is_none()) else {
             return Ok(name.matches(account));
         };
-        // Another data centre may have bound it. If it cannot be asked, its earlier binding wins the merge.
+        // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the later merge.
         _ = Box::pin(self.refresh(&name.id)).await;
         let bind = |account: &mut Account| {
             let is_unbound = account.name.is_none();
@@ -79,7 +79,7 @@ impl Accounts {
         Ok(bound.is_some_and(|account| name.matches(&account)))
     }
 
-    /// Returns the ID for a name that an administrator vouches for, and binds its account if it has one.
+    /// Returns the ID for a name that an administrator has supplied, and binds the name to its account if that exists.
     #[crate::boxed]
     pub async fn resolve(&self, name: LoginName) -> Result<AccountId, Error> {
         if name.digest.is_none() {

@@ -1,5 +1,5 @@
-//! Who is online in the whole cluster, and the end of an account's sessions: every node is asked, since each knows its own
-//! for certain.
+//! Lists, pings and logs out sessions across the cluster. Every node is queried, because each is authoritative for its
+//! own sessions.
 
 use crate::accounts::Accounts;
 use bytes::Bytes;
@@ -14,40 +14,40 @@ use tim_peer::online::OnlinePart;
 use tim_wire::Tid;
 use tokio::sync::oneshot;
 
-/// How long another node may take.
+/// Timeout for a request to another node.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-/// How long a client may take for a sign of life, in milliseconds: more than a mobile connection needs to wake up.
+/// Timeout for a client's ping response: longer than a mobile connection needs to wake up.
 const SIGN_OF_LIFE_LIMIT_MS: u64 = 10_000;
 
 /// The addresses of an account's devices, by node.
 pub type Devices = BTreeMap<NodeName, Vec<Arc<Tid>>>;
 
-/// A part of the list of who is online.
+/// A page of the online accounts.
 #[derive(Debug, Default)]
 pub struct OnlinePage {
     pub accounts: Vec<(AccountId, Devices)>,
-    /// Whether somebody may come after the last one.
+    /// Whether more accounts may follow.
     pub more: bool,
-    /// Nodes that have not answered; who is there is missing.
+    /// Nodes that did not respond. Their sessions are missing.
     pub missing: Vec<NodeName>,
 }
 
-/// What became of a forced logout.
+/// The result of a forced logout.
 #[derive(Debug, Default)]
 pub struct LoggedOut {
     pub sessions: u64,
-    /// Nodes that have not answered; sessions there may go on.
+    /// Nodes that did not respond. Their sessions may still be open.
     pub missing: Vec<NodeName>,
 }
 
-/// The sessions of an account on this node, except `kept`, are told to stay away; how many.
+/// Logs out an account's sessions on this node, except `kept`. Returns their number.
 pub fn log_out_here(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> usize {
     // First: a login in progress either sees this, or its session is found below.
     accounts.grants.note_revocation(account);
     let mut sessions = accounts.runtime.local_accounts.sessions_of(account);
     sessions.retain(|session| Some(*session) != kept);
     for session in &sessions {
-        // It may have ended by itself.
+        // The session may have closed already.
         let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
     }
     sessions.len()
@@ -86,7 +86,7 @@ pub(super) async fn end_sessions(
     ended
 }
 
-/// The clients of accounts on this node are asked whether they are still there; how many.
+/// Pings the accounts' clients on this node. Returns their number.
 pub fn probe_here(runtime: &Runtime, accounts: &[AccountId]) -> usize {
     let sessions = accounts
         .iter()
@@ -94,12 +94,12 @@ pub fn probe_here(runtime: &Runtime, accounts: &[AccountId]) -> usize {
     let probe = || Input::Probe {
         answer_limit_ms: SIGN_OF_LIFE_LIMIT_MS,
     };
-    // Some may end by themselves.
+    // Some sessions may have closed already.
     let asked = sessions.filter(|session| runtime.sessions.post(*session, probe()).is_ok());
     asked.count()
 }
 
-/// The same on every node. Sessions whose clients give no sign of life end soon after.
+/// Pings the accounts' clients on every node. Sessions whose clients do not respond are closed soon after.
 #[crate::boxed]
 pub async fn probe(runtime: &Runtime, accounts: &[AccountId]) {
     probe_here(runtime, accounts);
@@ -109,27 +109,27 @@ pub async fn probe(runtime: &Runtime, accounts: &[AccountId]) {
     futures::future::join_all(asked).await;
 }
 
-/// What became of a message in the name of a session.
+/// The result of sending a message on behalf of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SentAs {
-    /// The session has taken it.
+    /// The session accepted the message.
     Taken,
     /// No node has the session.
     NoSuchSession,
-    /// No node that has answered has the session, and not all have.
+    /// Some nodes did not respond, and none of the others has the session.
     Unknown,
 }
 
-/// Has a session of this node take a message as if its client had sent it; whether there is such a session.
+/// Passes a frame to a local session as if its client had sent it. Returns whether the session exists.
 #[crate::boxed]
 pub async fn send_as_here(runtime: &Runtime, session: SessionId, frame: Bytes) -> bool {
     let (taken, done) = oneshot::channel();
     let posted = runtime.sessions.post(session, Input::SendAs { frame, taken });
-    // It may end before it comes to that.
+    // The session may close before it handles the frame.
     posted.is_ok() && done.await.is_ok()
 }
 
-/// Has a session, wherever it is, take a message as if its client had sent it.
+/// Passes a frame to a session on any node as if its client had sent it.
 #[crate::boxed]
 pub async fn send_as(runtime: &Runtime, session: SessionId, frame: Bytes) -> SentAs {
     let here = async { Some(send_as_here(runtime, session, frame.clone()).await) };
@@ -150,7 +150,7 @@ pub async fn send_as(runtime: &Runtime, session: SessionId, frame: Bytes) -> Sen
     }
 }
 
-/// Who is online after another account in the list, at most so many.
+/// Lists up to `limit` online accounts that follow `after`.
 #[crate::boxed]
 pub async fn list(runtime: &Runtime, after: Option<&AccountId>, limit: usize) -> OnlinePage {
     let asked = others(runtime).into_iter().map(|name| async move {
@@ -163,7 +163,7 @@ pub async fn list(runtime: &Runtime, after: Option<&AccountId>, limit: usize) ->
     merge(answers, limit)
 }
 
-/// A device as the older interfaces list it: they say the class also where its client has not.
+/// Returns a device as tim's admin APIs list it: with a `termtyp` even if its client sent none.
 pub fn listed(device: &Tid) -> Tid {
     Tid {
         termtyp: Some(device.termtyp.unwrap_or_default()),
@@ -174,7 +174,7 @@ pub fn listed(device: &Tid) -> Tid {
 fn merge(answers: Vec<(Option<OnlinePart>, NodeName)>, limit: usize) -> OnlinePage {
     let mut page = OnlinePage::default();
     let mut all: BTreeMap<(u64, AccountId), Devices> = BTreeMap::new();
-    // Who comes after the last account of an answer that goes on is unknown of that node.
+    // A node's accounts after the end of its partial response are unknown, so the page must end there.
     let mut known_to: Option<(u64, AccountId)> = None;
     for (answer, name) in answers {
         let Some(part) = answer else {
@@ -207,7 +207,7 @@ fn merge(answers: Vec<(Option<OnlinePart>, NodeName)>, limit: usize) -> OnlinePa
 
 fn others(runtime: &Runtime) -> Vec<NodeName> {
     let members = runtime.members.borrow();
-    // Also those that leave: they have sessions until they have left.
+    // Includes leaving nodes, which have sessions until they have left.
     let names = members.nodes().keys().filter(|name| **name != runtime.name);
     names.cloned().collect()
 }
@@ -222,7 +222,7 @@ mod tests {
     use tim_peer::online::OnlineAccount;
 
     #[test]
-    fn pages_of_all_nodes_together_leave_nobody_out() {
+    fn merged_pages_list_every_online_account_once() {
         let name = |number: usize| NodeName::new(format!("chat-{number}")).unwrap();
         let account = |number: usize| AccountId::new(format!("account{number}")).unwrap();
         let mut held: Vec<Vec<AccountId>> = (0..3)
@@ -242,7 +242,7 @@ mod tests {
                 .last()
                 .map(|(account, _)| (part_of(account), account.clone()));
             let answers = held.iter().enumerate().map(|(node, accounts)| {
-                // The devices of one node say so much that fewer fit into an answer.
+                // One node's devices are so large that fewer fit in a response.
                 let most = if node == 0 { 2 } else { 5 };
                 let page = accounts
                     .iter()

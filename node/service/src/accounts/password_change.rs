@@ -1,4 +1,5 @@
-//! Another password, by whom it belongs to or by an administrator. The same write revokes the account's sessions and login tokens.
+//! Password changes by the user, and resets by an administrator. The same write revokes the account's sessions and
+//! login tokens.
 
 use super::passwords::{Stored, marks};
 use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
@@ -8,29 +9,29 @@ use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_store::Account;
 
-/// Another password, asked for by whom knows the present one.
+/// A user's request to change the password.
 #[derive(Debug)]
 pub struct Change<'a> {
     pub account: &'a AccountId,
     /// The session that requests the change, which stays open.
     pub session: Option<SessionId>,
-    /// The domain that the account logs in with: part of what other engines have hashed.
+    /// The account's login domain, which is part of upstream tim's hashes.
     pub domain: &'a str,
     pub old: String,
     pub new: String,
 }
 
-/// How the change of a password ended.
+/// The result of a password change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PasswordChange {
-    /// It counts from now on, on every node.
+    /// The new password applies on every node.
     Changed,
-    /// The old one is not what it was said to be, or not any more.
+    /// The old password is wrong, or was changed concurrently.
     WrongPassword,
 }
 
 impl Accounts {
-    /// The password of an account from now on, whatever it was; whether there is such an account.
+    /// Resets an account's password. Returns whether the account exists.
     #[crate::boxed]
     pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
         self.refuse_address(account, "a password")?;
@@ -51,9 +52,8 @@ impl Accounts {
         Box::pin(replace_hash(self, account, (None, &fresh), None)).await
     }
 
-    /// Changes a password for whom knows the present one. Credentials that were verified under the old one are
-    /// forgotten by that: they are kept together with the stored form that they fitted. Wrong ones are guesses, as at a
-    /// login.
+    /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached verifications of
+    /// the old password stop matching, because they include the stored hash.
     pub async fn change_password(&self, asker: Asker, change: Change<'_>) -> Result<PasswordChange, Error> {
         let Change {
             account,

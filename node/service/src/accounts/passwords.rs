@@ -1,5 +1,7 @@
-//! Password hashing on threads of its own: a login storm must not take the I/O threads, and memory is what argon2id
-//! costs by design (19 MiB a hash), so it is bounded by the number of workers. Who waits for them is served in [`turns`].
+//! Password hashing on dedicated threads, so that a login storm cannot occupy the I/O threads.
+//!
+//! The number of workers also bounds the memory, since argon2id uses 19 MiB per hash by design. [`turns`] schedules the
+//! waiting jobs.
 
 mod hashes;
 pub(super) mod marks;
@@ -18,23 +20,23 @@ use tokio::sync::oneshot;
 use turns::{Purpose, Turns};
 use zeroize::Zeroizing;
 
-/// How long a worker keeps its memory after the last hash: an idle node shall be small.
+/// How long a worker keeps its memory after its last hash, so that an idle node stays small.
 const MEMORY_KEPT: Duration = Duration::from_secs(2);
 
-/// A hash was not computed. Nothing changed; the same may work a moment later.
+/// Why a hash was not computed. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HashError {
-    /// As many wait as may.
+    /// The queue is full. A retry may succeed.
     #[error("too many logins are waiting for a password worker")]
     Busy,
-    /// The stored form is not one of ours, or argon2 refused its parameters.
+    /// The stored hash has an unknown format, or argon2 rejected its parameters.
     #[error("the stored credential has an unknown format")]
     Malformed,
 }
 
 enum Work {
     Hash,
-    /// The stored form, or nothing for an account that does not exist: then as much is computed, and it never fits.
+    /// The stored hash. `None`, for an unknown account, takes as long and never matches.
     Verify(Option<Stored>),
 }
 
@@ -49,11 +51,11 @@ enum Outcome {
     Verified(bool),
 }
 
-/// What waits for the workers.
+/// The workers' job queue.
 #[derive(Debug)]
 struct Waiting {
     line: Mutex<Line>,
-    /// Rung for each job, and at the end.
+    /// Notified for each job, and at shutdown.
     come: Condvar,
 }
 
@@ -63,10 +65,10 @@ struct Line {
     has_ended: bool,
 }
 
-/// What a worker does next.
+/// A worker's next action.
 enum Next {
     Job(Job),
-    /// Nothing has come for a while.
+    /// No job has arrived for [`MEMORY_KEPT`].
     Rest,
     End,
 }
@@ -76,7 +78,7 @@ impl Waiting {
         let mut line = self.line.lock();
         loop {
             while let Some(job) = line.turns.pop() {
-                // Whoever does not wait any more costs no hash.
+                // Skips jobs whose caller has stopped waiting.
                 if !job.reply.is_closed() {
                     return Next::Job(job);
                 }
@@ -91,7 +93,7 @@ impl Waiting {
     }
 }
 
-/// The workers. They end when this is dropped.
+/// The hashing threads, which end when this is dropped.
 #[derive(Debug)]
 pub(crate) struct PasswordWorkers {
     waiting: Arc<Waiting>,
@@ -111,7 +113,6 @@ impl std::fmt::Debug for Job {
 }
 
 impl PasswordWorkers {
-    /// Starts the threads.
     pub(crate) fn start(config: &Passwords) -> anyhow::Result<Self> {
         let line = Line {
             turns: Turns::new(config.queue_max as usize),
@@ -142,7 +143,7 @@ impl PasswordWorkers {
         }
     }
 
-    /// Whether a password fits a stored form. Without one it takes as long and says no.
+    /// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
     pub(crate) async fn verify(
         &self,
         asker: Asker,
@@ -167,17 +168,14 @@ impl PasswordWorkers {
             reply,
         };
         let without_place = self.waiting.line.lock().turns.push(purpose, asker, job);
-        // Whose job that is hears of it by its end.
+        // Dropping a job closes its channel, which its caller sees as `Busy`.
         drop(without_place);
         self.waiting.come.notify_one();
         outcome.await.map_err(|_| HashError::Busy)?
     }
 }
 
-/// Hashes one password without workers, for a command.
-///
-/// # Errors
-/// An empty password, or one that is too long.
+/// Hashes one password on the calling thread, for the CLI. Fails if it is empty or too long.
 pub fn hash_once(password: &str) -> anyhow::Result<String> {
     let length = password.len();
     anyhow::ensure!(
@@ -208,7 +206,7 @@ fn worker(waiting: &Waiting, params: &Params) {
                 verify(&job.password, stored.as_ref(), params, &mut memory).map(Outcome::Verified)
             }
         };
-        // The connection that asked may be gone.
+        // The caller may be gone.
         let _ = job.reply.send(outcome);
     }
 }
@@ -230,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_right_password_fits() {
+    async fn only_the_right_password_matches() {
         let workers = PasswordWorkers::start(&small()).unwrap();
         let stored = workers.hash(ASKER, "correct".to_owned()).await.unwrap();
         assert!(stored.starts_with("$argon2id$v=19$m=64,t=1,p=1$"), "{stored}");
@@ -294,7 +292,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn registrations_of_one_address_keep_nobody_from_logging_in() {
+    async fn registration_flood_does_not_block_other_addresses() {
         let config = Passwords {
             memory_kib: 16_384,
             ..small()
@@ -302,20 +300,20 @@ mod tests {
         let workers = PasswordWorkers::start(&config).unwrap();
         let [greedy, other] = [1, 2].map(|last| Asker::client([192, 0, 2, last].into()));
         let accounts = (0..64).map(|_| workers.hash(greedy, "p".to_owned()));
-        // They come in this order.
+        // `join!` queues the jobs in this order.
         let (registered, login, registration) = futures::join!(
             futures::future::join_all(accounts),
             workers.verify(other, "p".to_owned(), None),
             workers.hash(other, "p".to_owned())
         );
         assert_eq!(login, Ok(false));
-        assert!(registration.is_ok(), "nor from registering");
+        assert!(registration.is_ok(), "another address can register");
         let busy = registered.iter().filter(|outcome| outcome.is_err()).count();
-        assert!(busy > 0, "all found a place");
+        assert!(busy > 0, "the flood fills the queue");
     }
 
     #[test]
-    fn whoever_does_not_wait_any_more_costs_no_hash() {
+    fn abandoned_job_is_skipped() {
         let line = Line {
             turns: Turns::new(4),
             has_ended: false,
@@ -346,7 +344,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_password_of_the_reference_engine_fits() {
+    async fn upstream_bcrypt_hash_is_verified() {
         let workers = PasswordWorkers::start(&small()).unwrap();
         let before = b"\xa3\x2a\x37\x94\x00\x81\xaf\x40salt of the cluster".to_vec();
         let stored = bcrypt::hash([&before[..], b"secret"].concat(), 4).unwrap();
@@ -361,7 +359,7 @@ mod tests {
         assert_eq!(
             fits(&"x".repeat(80), &before).await,
             Ok(false),
-            "bcrypt would look at its beginning alone"
+            "bcrypt would truncate it"
         );
         assert_eq!(
             workers

@@ -1,4 +1,4 @@
-//! How accounts come to be.
+//! Account registration.
 
 use super::verification::credentials;
 use super::{Accounts, Asker, remembered};
@@ -22,7 +22,7 @@ impl Accounts {
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
         self.refuse_registration()?;
-        // Whoever names nothing that could be an account has not used up a registration.
+        // Validates first, so that a malformed request does not count against the rate limit.
         credentials(&self.runtime, auth)?;
         self.address_rates
             .registrations
@@ -30,7 +30,7 @@ impl Accounts {
         self.create(auth, Asker::client(from)).await
     }
 
-    /// Makes an account, for whoever may do so without limit.
+    /// Creates an account without applying the registration rate limit.
     #[crate::boxed]
     pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
@@ -49,7 +49,7 @@ impl Accounts {
         };
         match self.create_account(&account).await? {
             Created::New => {
-                // Who has just chosen it logs in with it next.
+                // The user is likely to log in with this password next.
                 let tag = self.remembered.tag(&id, &account.password_hash, password);
                 remembered::tell(self, &id, tag);
                 Ok(id)

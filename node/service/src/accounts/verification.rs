@@ -1,4 +1,4 @@
-//! Whose name and password these are.
+//! Verifies a login name and password.
 
 use super::passwords::Stored;
 use super::users::Found;
@@ -32,7 +32,7 @@ impl From<AccountId> for Verified {
 }
 
 impl Accounts {
-    /// Whether a password fits a stored form; without one it takes as long and says no.
+    /// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
     #[crate::boxed]
     pub async fn fits(&self, asker: Asker, password: String, stored: Option<String>) -> Result<bool, Error> {
         if password.len() > CREDENTIAL_BYTES_MAX {
@@ -42,7 +42,8 @@ impl Accounts {
         Ok(self.workers.verify(asker, password, stored).await?)
     }
 
-    /// Whose name and password these are, wherever the users are; nobody's takes as long. Who is shown logins is asked first.
+    /// Verifies a name and password against the user source, after calling the login callback. An unknown name takes as
+    /// long as a wrong password.
     #[crate::boxed]
     pub async fn verify(&self, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
         if !self.callback_agrees(auth, asker).await? {
@@ -128,12 +129,12 @@ impl Accounts {
         asker: Asker,
     ) -> Result<bool, Error> {
         let password = auth.pwd.as_deref().unwrap_or_default();
-        // Of nobody's password as well: who is there must not be seen by the time it takes.
+        // Also for an unknown account, so that timing does not reveal which accounts exist.
         let tag = self
             .remembered
             .tag(id, stored.as_deref().unwrap_or_default(), password);
-        // Who is remembered here gets in though its address has guessed too often: many clients may have one. Other nodes are asked
-        // for nobody who has: that would be cheaper than a hash.
+        // A locally cached password is accepted even from a rate-limited address, which many clients may share. Other
+        // nodes are not queried for such an address, because that would make guessing cheaper than a hash.
         let within_limit = self.may_guess(asker);
         let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(id);
         if is_tried && self.remembered.knows(id, &tag) {
@@ -161,7 +162,7 @@ impl Accounts {
         Ok(true)
     }
 
-    /// Whose name and password these are, where others know that.
+    /// Verifies a name and password against an external user source.
     async fn verify_elsewhere(&self, auth: &TimAuth, asker: Asker) -> Result<Option<AccountId>, Error> {
         self.may_guess(asker)?;
         let password = auth.pwd.as_deref().unwrap_or_default();
@@ -180,7 +181,7 @@ impl Accounts {
         Ok(self.ensure(&id).await?.then_some(id))
     }
 
-    /// Whether a password fits the form that others have stored.
+    /// Returns whether a password matches a hash from the external user database.
     async fn fits_elsewhere(
         &self,
         id: &AccountId,
@@ -205,7 +206,7 @@ impl Accounts {
     }
 }
 
-/// Account id and password of a request that has both.
+/// Validates and returns a request's login name and password.
 pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(LoginName, &'a str), Error> {
     let text = |field: &'a Option<String>| field.as_deref().unwrap_or_default();
     let (name, password, domain) = (text(&auth.name), text(&auth.pwd), text(&auth.domain));

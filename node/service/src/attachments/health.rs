@@ -30,7 +30,7 @@ impl Attachments {
             let probed = async { self.open().await?.probe(&name).await }.await;
             is_up.store(probed.is_ok(), Ordering::Relaxed);
             if let Err(error) = probed {
-                // The text of an S3 error varies, and the board would log each change.
+                // The text of an S3 error varies, and the health registry would log each change.
                 self.log.warn(&report(&error));
                 let observed = "the attachment store is unusable; the node's log has the reason";
                 board.raise(

@@ -1,4 +1,4 @@
-//! Withdraws the offline notices of accounts that were only out of reach.
+//! Withdraws the offline notices of accounts that were only unreachable.
 
 use super::{ANSWER_LIMIT, Comings};
 use futures::StreamExt as _;

@@ -11,7 +11,7 @@ use tim_core::id::AccountId;
 use tim_node_runtime::random;
 use tokio::sync::Notify;
 
-/// Most logins that one transaction is about.
+/// Maximum logins per transaction.
 const AT_ONCE: usize = 200;
 /// The wait after a database has failed to store events.
 const BACKOFF: Backoff = Backoff::from_millis(200, 30_000);
@@ -95,11 +95,11 @@ async fn record_later(comings: &Comings, unrecorded: &Unrecorded) {
     }
 }
 
-/// An account that had a session before is no news.
+/// Notifies watchers of the accounts that had no earlier session.
 async fn tell_watchers(comings: &Comings, batch: &[Came]) {
     let accounts = batch.iter().map(|came| came.account.clone()).collect();
     let found = tokio::time::timeout(ANSWER_LIMIT, comings.runtime.look_up_all(accounts)).await;
-    // Who cannot be asked about is told: once too often is better than never.
+    // If the lookup times out, all are reported: a duplicate is better than a lost event.
     let found = found.unwrap_or_default();
     for came in batch {
         let sessions = found.iter().filter(|(account, _)| *account == came.account);

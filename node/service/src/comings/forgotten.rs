@@ -1,5 +1,7 @@
-//! Accounts that others outside hold for online though no node knows them: all that knew them have died, or the whole
-//! cluster was stopped. One node per database looks for them from time to time.
+//! Finds accounts that webhook endpoints still consider online although no node has their sessions.
+//!
+//! That happens when every node that knew of them has failed, or the whole cluster was stopped. One node per database
+//! scans for them periodically.
 
 use super::{Comings, record};
 use crate::outbox::is_our_turn;
@@ -11,19 +13,19 @@ use tim_core::presence::SessionEntry;
 use tim_node_runtime::random::jittered_ms;
 use tim_store::{Event, Happened};
 
-/// How often it is looked, in milliseconds; first so long after the start, when clients have had time to come back.
+/// Mean interval between scans. The first scan waits as long, so that clients can reconnect.
 const LOOK_INTERVAL_MS: u64 = 20_000;
-/// Accounts that are looked up together.
+/// Accounts per lookup.
 const PAGE: u32 = 1_000;
-/// Between two pages, so that nobody waits for this.
+/// Pause between pages, so that a scan does not delay other work.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Nobody is told to be gone who is just coming back: asked twice, so far apart.
+/// An account must be absent in two lookups this far apart, so that a reconnecting one is not reported offline.
 const ABSENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn look(comings: Arc<Comings>) {
     loop {
         tokio::time::sleep(Duration::from_millis(jittered_ms(LOOK_INTERVAL_MS))).await;
-        // Owners of the version before know no sessions of a node that is being drained.
+        // Shard owners of the previous release do not know the sessions of a draining node.
         if !comings.webhooks.tells_presence() || is_any_drained(&comings) {
             continue;
         }
@@ -50,7 +52,7 @@ async fn walk(comings: &Comings, name: &DatabaseName) {
     let mut last: Option<Event> = None;
     loop {
         let Ok(page) = database.held_for_online(last.as_ref(), PAGE).await else {
-            // The next walk begins anew.
+            // The next scan starts from the beginning.
             return;
         };
         let accounts = page.iter().filter_map(|event| match &event.happened {
@@ -79,14 +81,14 @@ async fn tell(comings: &Comings, absent: Vec<AccountId>) {
         count = absent.len(),
         "reporting accounts without a known session as offline"
     );
-    // What fails is found again.
+    // The next scan retries any failures.
     let _ = record(comings, absent.clone(), false).await;
     for account in &absent {
         comings.service.online_news.tell(account, false);
     }
     let found = comings.runtime.look_up_all(absent).await.into_iter();
     for (account, _) in found.filter(|(_, sessions)| sessions.iter().any(SessionEntry::is_local)) {
-        // It came while this was written.
+        // It logged in while the offline event was being written.
         comings.has_come(account);
     }
 }

@@ -1,4 +1,4 @@
-//! Telling who has gone.
+//! Reports accounts that go offline.
 
 use super::{ANSWER_LIMIT, Comings, back, record};
 use futures::StreamExt as _;
@@ -9,18 +9,18 @@ use tim_core::presence::{Departure, OwnerEvent};
 use tim_node_runtime::engine::Input;
 use tokio::sync::mpsc;
 
-/// Most departures that are told together.
+/// Maximum departures per batch.
 const AT_ONCE: usize = 200;
-/// Of those, whose friends are looked up at once: many ends together must not keep the databases from messages.
+/// Accounts whose friends are read concurrently. It is low so that a mass disconnect does not delay messages.
 const FRIENDS_AT_ONCE: usize = 4;
-/// Accounts of which it is remembered that only their friends are still to be told; of more, watchers hear twice.
+/// Maximum accounts tracked as [`PartlyTold`]. Watchers get duplicate events for further ones.
 const PARTLY_TOLD_MAX: usize = 100_000;
-/// So often it is tried to tell the friends, about every ten seconds: whoever has not heard by then sees it when it comes next.
+/// Attempts to notify the friends, about ten seconds apart. A friend that is missed sees the state at its next login.
 const FRIENDS_ATTEMPTS_MAX: u32 = 30;
 
-/// Of whom only the friends are still to be told.
+/// A departure that has been reported to webhooks and watchers, but not yet to friends.
 struct PartlyTold {
-    /// Which departure it was, by the session that ended last.
+    /// The session that ended last, which identifies the departure.
     last: Option<SessionId>,
     attempts: u32,
 }
@@ -32,7 +32,7 @@ pub(super) async fn tell(comings: Arc<Comings>, mut departures: mpsc::UnboundedR
         let taken: Vec<AccountId> = batch.iter().map(|departure| departure.account.clone()).collect();
         let mut gone = who_has_gone(&comings, std::mem::take(&mut batch)).await;
         let accounts = gone.iter().map(|departure| departure.account.clone()).collect();
-        // Those are told when the owners ask again.
+        // The shard owners repeat the departures that fail here.
         let failed: HashSet<AccountId> = record(&comings, accounts, false).await.into_iter().collect();
         gone.retain(|departure| !failed.contains(&departure.account));
         for departure in &gone {
@@ -70,7 +70,7 @@ fn last_of(departure: &Departure) -> Option<SessionId> {
     departure.sessions.last().map(|entry| entry.session)
 }
 
-/// Those whose friends know it.
+/// Notifies the friends. Returns the accounts for which that succeeded.
 async fn tell_friends(comings: &Comings, gone: &[Departure]) -> Vec<AccountId> {
     let gone = gone.iter().map(|departure| {
         let class = departure.sessions.last().map(|entry| entry.class);
@@ -88,9 +88,11 @@ async fn tell_friends(comings: &Comings, gone: &[Departure]) -> Vec<AccountId> {
     Box::pin(told).await.into_iter().flatten().collect()
 }
 
-/// Sessions that were given up may live, on a node that was not heard of for a while, or that is being drained where the owner
-/// is of the version before. Their nodes know; one that is no member any more has none, and of one that does not answer nothing
-/// is said yet.
+/// Keeps the departures whose sessions have really ended, according to their nodes.
+///
+/// An expired session may be alive on a node that was unreachable for a while, or on a draining node if the shard owner
+/// runs the previous release. A node that has left the cluster has no sessions. If a node does not respond, its
+/// departures are postponed.
 async fn who_has_gone(comings: &Comings, mut departures: Vec<Departure>) -> Vec<Departure> {
     let mut by_node: BTreeMap<&NodeName, Vec<SessionId>> = BTreeMap::new();
     let entries = departures.iter().flat_map(|departure| &departure.sessions);

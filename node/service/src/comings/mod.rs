@@ -1,11 +1,12 @@
-//! Accounts that come and go: told to others outside, to administrators who watch, and to friends.
+//! Reports accounts going online and offline to webhook endpoints, watching administrators and friends.
 //!
-//! That an account comes is noticed by the node where it logs in. That it has gone is noticed by the owners of its
-//! presence shard, whichever node dies: they have everybody told until that is done. Where they die as well, whom the
-//! outboxes still hold for online is looked for ([`forgotten`]).
+//! The node that accepts a login reports the account as online. The owners of its presence shard detect that it is
+//! offline, even if its node fails, and repeat the departure until it has been reported. If the owners fail too,
+//! [`forgotten`] finds the accounts that the outboxes still record as online.
 //!
-//! Sessions in other data centres count as online, so every data centre detects the end of an account's last session and notifies
-//! only its own clients. Webhooks hear of local logins only, and an offline event follows only an online event.
+//! Sessions in other data centres count as online, so every data centre detects the end of an account's last session
+//! and notifies only its own clients. Webhooks receive local logins only, and an offline event follows only an online
+//! event.
 
 mod back;
 mod came;
@@ -26,25 +27,25 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::Recipient;
 use tokio::sync::{Notify, mpsc};
 
-/// How long it may take to find out where accounts are.
+/// Timeout for a presence lookup.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// Smallest limit of the login queue.
 const LOGINS_MIN: usize = 10_000;
 /// Watchers are not notified of older imported sessions: a new gateway imports all of them again.
 const IMPORTED_LOGIN_AGE_MAX_MS: u64 = 30_000;
 
-/// An account has a session.
+/// A login that has yet to be reported.
 #[derive(Debug)]
 struct Came {
     account: AccountId,
-    /// When the session logged in, and which it is: of several that came together the first is news. Nothing where it is news
-    /// whoever else is there: the account was told to be gone.
+    /// The login time and session; of concurrent logins, only the first is reported. `None` reports the account
+    /// regardless of other sessions, because it was reported offline.
     login: Option<(u64, SessionId)>,
     /// False for a session in another data centre, which is reported to watchers only.
     is_local: bool,
 }
 
-/// Takes what others notice.
+/// Receives logins and departures, and queues them for reporting.
 #[derive(Debug)]
 pub struct Comings {
     runtime: Arc<Runtime>,
@@ -53,17 +54,17 @@ pub struct Comings {
     logins: came::Logins,
     watched: back::Watched,
     gone: mpsc::UnboundedSender<Departure>,
-    /// Accounts that wait to be told as gone: the owners say it again.
+    /// Accounts with a queued departure, to deduplicate the shard owners' repeats.
     waiting: Mutex<HashSet<AccountId>>,
 }
 
-/// The receiving end, until it is started. It holds at most one departure per account.
+/// The receiving end of the departure queue, for [`run`]. It holds at most one departure per account.
 #[derive(Debug)]
 pub struct Inputs {
     gone: mpsc::UnboundedReceiver<Departure>,
 }
 
-/// Both ends.
+/// Creates the notifier and the receiving end of its queue.
 pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings>, Inputs) {
     let limits = &service.runtime.config.limits;
     let (gone, going) = mpsc::unbounded_channel();
@@ -86,7 +87,7 @@ pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings
     (Arc::new(comings), Inputs { gone: going })
 }
 
-/// Tells, until the process ends.
+/// Reports presence changes until the process ends.
 #[crate::boxed]
 pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
     tokio::join!(
@@ -98,7 +99,7 @@ pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
 }
 
 impl Comings {
-    /// A session has logged in.
+    /// Queues a session's login for reporting.
     pub fn logged_in(&self, account: &AccountId, login: (u64, SessionId)) {
         if self.webhooks.tells_presence() || self.service.online_news.is_watched() {
             let is_open = |came: &Came| {
@@ -183,14 +184,14 @@ impl Departures for Comings {
     }
 }
 
-/// Leaves an event for each account of which others outside do not know it yet; those for which that failed.
+/// Writes an outbox event for each account whose recorded presence differs. Returns the accounts for which that failed.
 async fn record(comings: &Comings, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
     if !comings.webhooks.tells_presence() {
         return Vec::new();
     }
     let to: &[Recipient] = &comings.webhooks.told_of_presence(online);
     let at_ns = clock::wall_ns();
-    // A database that does not answer keeps nobody of another one waiting.
+    // Per database, so that an unresponsive one does not hold up the writes to the others.
     let parts = comings.runtime.databases.by_database(accounts).into_iter();
     let parts = parts.map(|accounts| async move {
         let put = comings

@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(500);
 
-/// What a full queue drops is found by the subscribers' periodic check.
+/// If a full queue drops an announcement, the subscribers' periodic check finds the change.
 type Queue = CoalescingQueue<MailboxId, ()>;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {

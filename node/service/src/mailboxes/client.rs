@@ -31,12 +31,11 @@ const READS_MAX: usize = 8;
 /// An upper bound on a page in JSON.
 const PAGE_FRAME_BYTES: usize = PAGE_BYTES as usize * 3 / 2;
 
-/// What the adapter sends.
+/// A frame for the adapter to send.
 #[derive(Debug)]
 pub enum Output<T> {
     /// The result of the request with this tag, without its `id`.
     Response(T, Result<TimResponse, Error>),
-    /// An event.
     Event(TimResponse),
 }
 

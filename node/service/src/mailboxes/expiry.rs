@@ -12,7 +12,7 @@ use tim_node_runtime::scans::{self, Schedule};
 const FIRST_MS: u64 = 60_000;
 const INTERVAL_MS: u64 = 3_600_000;
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
-/// Each of them may have all its entries deleted.
+/// Low, because each mailbox may have all its entries deleted.
 const MAILBOXES_PER_TRANSACTION: usize = 4;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {

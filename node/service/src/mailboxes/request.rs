@@ -15,7 +15,7 @@ use tim_wire::extension::{TimRequest, op};
 
 /// The most verified signatures that a connection caches.
 const VERIFIED_MAX: usize = 256;
-/// What a signature check and a token check cost, in requests.
+/// The cost of a signature check and of a token check, in requests.
 const SIGNATURE_COST: u32 = 3;
 const TOKEN_COST: u32 = 8;
 

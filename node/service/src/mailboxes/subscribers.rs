@@ -26,7 +26,7 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    /// Takes them, and wakes the task when there are more.
+    /// Takes the changed mailboxes, and registers the task to be woken for more.
     pub(super) fn take(&self, context: &Context<'_>) -> HashSet<MailboxId> {
         self.waker.register(context.waker());
         std::mem::take(&mut *self.changed.lock())

@@ -19,7 +19,7 @@ use tokio::time::{Instant, Sleep};
 pub(super) const SUBSCRIPTIONS_MAX: usize = 4_096;
 /// The mean time after which all are read anyway, because a node can fail between its commit and its announcement.
 const CHECK_MS: u64 = 50_000;
-/// The same after a read has failed.
+/// The mean time until that check after a failed read.
 const RETRY_MS: u64 = 3_000;
 
 /// Names a subscription. A later one to the same mailbox has another number.
@@ -39,7 +39,7 @@ struct Subscription {
 
 pub(super) struct Subscriptions {
     all: HashMap<MailboxId, Subscription>,
-    /// Those that are due and have no read under way.
+    /// Subscriptions that are due and have no read in progress.
     queue: VecDeque<MailboxId>,
     inbox: Arc<Inbox>,
     check: Pin<Box<Sleep>>,
@@ -93,7 +93,7 @@ impl Subscriptions {
             .is_some_and(|one| one.number == ticket.number)
     }
 
-    /// Collects what has become due, and wakes the task when there is more.
+    /// Queues the subscriptions that have become due, and registers the task to be woken for more.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) {
         let mut changed = self.inbox.take(context);
         while self.check.poll_unpin(context).is_ready() {

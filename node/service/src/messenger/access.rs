@@ -1,4 +1,4 @@
-//! Who may read a conversation, and who may write to it.
+//! Read and write permissions for conversations.
 
 use super::{Chat, Visibility};
 use crate::error::Error;

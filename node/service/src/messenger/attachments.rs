@@ -1,4 +1,4 @@
-//! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
+//! Permissions to upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
 mod resume;
 
@@ -29,7 +29,7 @@ const DOWNLOAD_PATH_TTL_MS: i64 = 3_600_000;
 const NAME_BYTES_MAX: usize = 255;
 const MEDIA_TYPE_BYTES_MAX: usize = 255;
 
-/// What the holder of a path may do.
+/// The permission that a path grants.
 #[derive(Serialize, Deserialize)]
 struct Ticket {
     expires_ms: i64,

@@ -160,7 +160,7 @@ impl Service {
             .await?)
     }
 
-    /// Returns what the principal is to a room that has not been cancelled.
+    /// Returns the principal's standing in a room that has not been cancelled.
     async fn standing(&self, principal: &Principal, room: &RoomId) -> Result<Standing, Error> {
         self.accounts.refuse_room_changes(&principal.account)?;
         self.require_administered(principal).await?;

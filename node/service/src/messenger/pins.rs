@@ -11,7 +11,7 @@ use tim_core::id::{AccountId, ContentHash, ConversationId, Mid};
 use tim_wire::extension::TimResponse;
 
 impl Service {
-    /// Pins or unpins a message for everybody. In a room, the principal is a manager or [`Principal::system`].
+    /// Pins or unpins a message for all members. In a room, the principal is a manager or [`Principal::system`].
     #[crate::boxed]
     pub async fn pin_message(
         &self,

@@ -92,7 +92,7 @@ impl Service {
         self.change_view(principal, chat, change).await
     }
 
-    /// Makes a change that only the account's own sessions learn of.
+    /// Makes a change of which only the account's own sessions are notified.
     async fn change_view(
         &self,
         principal: &Principal,

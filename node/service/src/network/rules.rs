@@ -1,4 +1,4 @@
-//! What addresses may do, and the last step of their drafts.
+//! The restrictions on addresses, and the last step of their drafts.
 
 use crate::chat::Chat;
 use crate::command::Command;

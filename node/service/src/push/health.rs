@@ -1,4 +1,4 @@
-//! Tells a failing push service from failing devices, and reports it.
+//! Distinguishes a failing push service from failing devices, and reports it.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// Users choose their addresses, so a service counts as failing only after failures for this many accounts in a row.
 const ACCOUNTS_MIN: usize = 3;
-/// Failures are forgotten after this long without another, because a different node may be sending by now.
+/// Failures expire after this long without another, because a different node may have taken over.
 const QUIET: Duration = Duration::from_secs(15 * 60);
 
 /// The health of one provider's services. The configuration bounds their number.
@@ -58,7 +58,7 @@ impl Health {
         if failures.accounts.len() < ACCOUNTS_MIN {
             failures.accounts.insert(account.clone());
         }
-        // Other causes vary from request to request, and the board would log each change.
+        // Other causes vary from request to request, and the health registry would log each change.
         let is_denied = matches!(outcome, Outcome::Denied { .. });
         if is_denied || (!failures.is_reported && failures.accounts.len() == ACCOUNTS_MIN) {
             failures.is_reported = true;
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn service_fails_for_its_credentials_or_for_several_accounts_until_a_success_or_silence() {
+    fn service_is_failing_after_denial_or_several_accounts_until_success_or_expiry() {
         let board = Arc::new(Board::default());
         let (health, now) = (Health::new(Arc::clone(&board)), Instant::now());
         let cause = || "returned 403".to_owned();

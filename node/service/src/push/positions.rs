@@ -1,4 +1,4 @@
-//! What accounts have confirmed and muted, read in batches.
+//! Reads accounts' cursors and mute settings in batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use tim_catalogue::Report;

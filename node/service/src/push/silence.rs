@@ -12,7 +12,7 @@ use tim_core::push::{MessageRef, Notice};
 use tim_node_runtime::Runtime;
 use tim_store::push::DeviceId;
 
-/// The most messages that are examined per conversation and check: so many pages of so many.
+/// The pages, and the messages per page, that are examined per conversation and check.
 const PAGES_MAX: usize = 4;
 const PAGE_MESSAGES: u32 = 500;
 
@@ -60,7 +60,7 @@ pub(super) struct Wake<'a> {
     pub(super) spans: &'a [Span],
 }
 
-/// What the decision needs of a stored message.
+/// The fields of a stored message that the decision needs.
 struct Message {
     seq: Seq,
     mid: Mid,

@@ -9,7 +9,7 @@ use tim_wire::{Encoding, TimMessage, WireStruct as _};
 
 const REASON_BYTES_MAX: usize = 256;
 
-/// What carries the text.
+/// The kind of entry that carries the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_caller_says_of_sender_and_kind_does_not_count() {
+    fn system_message_ignores_the_given_sender_and_kind() {
         let mut message = TimMessage::direct("bob", 0);
         message.from_tid = Some(Tid::of("alice"));
         message.room_tid = Some(Tid::of("room"));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn only_kinds_that_stand_for_themselves_are_sent() {
+    fn system_message_accepts_only_standalone_operations() {
         for (kind, fits) in [
             (1, true),
             (31, true),

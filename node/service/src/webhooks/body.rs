@@ -1,4 +1,4 @@
-//! What a request says.
+//! The JSON bodies of webhook requests.
 
 use super::details::{Detailed, Offline, RECIPIENTS_MAX};
 use crate::outbox::event_id;
@@ -9,7 +9,7 @@ use tim_node_runtime::session::Envelope;
 use tim_store::{Event, Happened, MessageChange, RoomNews};
 use tim_wire::{Encoding, WireStruct};
 
-/// Several events for the webhook.
+/// Encodes a batch of events.
 pub(super) fn batch(cluster: &str, events: &[Detailed]) -> Vec<u8> {
     envelope(cluster, &events.iter().filter_map(event).collect::<Vec<_>>())
 }
@@ -39,7 +39,7 @@ fn event(detailed: &Detailed) -> Option<Value> {
             "account": account.as_str(),
         }),
         Happened::Message { to, entry, .. } => message(detailed, entry, ("to", to.as_str()), to),
-        // Those to whom it goes are many; it is shown as its sender sees it.
+        // A room message has many recipients, so it is shown as its sender sees it.
         Happened::RoomMessage { room, entry } => {
             message(detailed, entry, ("room", room.as_str()), &entry.sender)
         }
@@ -66,7 +66,7 @@ fn event(detailed: &Detailed) -> Option<Value> {
                 "room": room.as_str(),
                 "change": change,
             });
-            // Where the members are said elsewhere, nobody has done it.
+            // A change from the external user database has no acting account.
             let people = [("account", account), ("by", by)].into_iter();
             for (name, account) in people.filter(|(_, account)| **account != AccountId::system()) {
                 told[name] = Value::from(account.as_str());
@@ -85,7 +85,7 @@ fn event(detailed: &Detailed) -> Option<Value> {
 
 fn message(detailed: &Detailed, entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
     let mut message = json!({
-        // As text: JavaScript rounds numbers of this size.
+        // A string, because JavaScript rounds numbers of this size.
         "id": entry.wire_id().to_string(),
         "mid": entry.mid().0,
         "from": entry.sender.as_str(),
@@ -139,7 +139,7 @@ fn message_change(
     }
 }
 
-/// The message in the JSON of the client protocol; nothing where it is not wanted, or cannot be read.
+/// Returns the message in the client protocol's JSON, or `None` if its content is omitted or unreadable.
 fn content(entry: &Entry, to: &AccountId) -> Option<Value> {
     if entry.body.is_empty() {
         return None;
@@ -151,7 +151,7 @@ fn content(entry: &Entry, to: &AccountId) -> Option<Value> {
     serde_json::from_slice(&message.encode_payload(Encoding::Json)).ok()
 }
 
-/// One login or logout in the form of tim 2.0; nothing for another event.
+/// Encodes a login or logout in the format of upstream tim 2.0. Returns `None` for other events.
 pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
     match event.happened.as_ref()? {
         Happened::Presence { account, online } => {

@@ -18,7 +18,7 @@ struct Source<'a> {
     index: usize,
     conversation: ConversationId,
     entry: &'a Entry,
-    /// What an edit or reaction does to which message.
+    /// For an edit or reaction, the change and the message that it applies to.
     change: Option<(MessageChange, Mid)>,
 }
 

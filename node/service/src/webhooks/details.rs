@@ -1,4 +1,4 @@
-//! What a request adds to the stored events: their content, the recipients without a session, and the `termtyp` of named devices.
+//! Adds details to stored events: their content, the recipients without a session, and the `termtyp` of named devices.
 //!
 //! They are looked up when the request is sent, so a message's commit does no work per member.
 

@@ -18,14 +18,14 @@ use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
 use tim_store::{Announce, MessageChanges, Recipient};
 
-/// A receiver that accepts events so late is told to the operator: what waits fills the databases.
+/// A backlog of this age is reported in the node's status, because queued events fill the databases.
 const BEHIND_AFTER: Duration = Duration::from_secs(600);
 
-/// What the node's other parts tell it, and what it shows of itself.
+/// The webhook configuration, and the state of the queues that this node serves.
 #[derive(Debug)]
 pub struct Webhooks {
     config: tim_config::Webhooks,
-    /// What waits for this node to hand it over.
+    /// The backlog per database and endpoint.
     waiting: Mutex<BTreeMap<(DatabaseName, Recipient), Waiting>>,
 }
 
@@ -44,14 +44,14 @@ impl Webhooks {
         }
     }
 
-    /// Whether any address is told when accounts come, or when they go.
+    /// Returns whether any endpoint receives presence events.
     pub fn tells_presence(&self) -> bool {
         [true, false]
             .into_iter()
             .any(|online| !self.told_of_presence(online).is_empty())
     }
 
-    /// Which addresses are told when an account comes or goes.
+    /// Returns the endpoints that receive online events, or offline events.
     pub fn told_of_presence(&self, online: bool) -> Vec<Recipient> {
         let event = match online {
             true => WebhookEvent::AccountOnline,
@@ -71,7 +71,7 @@ impl Webhooks {
             .collect()
     }
 
-    /// The addresses there are.
+    /// Returns the configured endpoints.
     fn recipients(&self) -> Vec<Recipient> {
         let configured = [
             (Recipient::Webhook, &self.config.url),
@@ -81,7 +81,8 @@ impl Webhooks {
         configured.map(|(to, _)| to).collect()
     }
 
-    /// Notes what waits in a database for an address, or that nothing does; what is wrong with the address, by all databases.
+    /// Records one database's backlog for an endpoint. Returns the endpoint's problem across all databases, if it has
+    /// one.
     fn note(&self, database: &DatabaseName, to: Recipient, now: Waiting) -> Option<Report> {
         let mut all = self.waiting.lock();
         all.insert((database.clone(), to), now);
@@ -111,7 +112,7 @@ impl Webhooks {
         behind.or(deferred)
     }
 
-    /// How long the oldest event that this node has to hand over has waited, in seconds.
+    /// Returns the age of the oldest event that this node has yet to deliver.
     pub fn lag_seconds(&self) -> u64 {
         let oldest = self
             .waiting
@@ -124,7 +125,7 @@ impl Webhooks {
     }
 }
 
-/// What leaves events in the databases.
+/// Returns the kinds of events that the store must write to the outbox.
 pub fn announce(config: &tim_config::Webhooks) -> Announce {
     let wants = |event| !config.url.is_empty() && config.events.contains(&event);
     Announce {
@@ -140,7 +141,7 @@ pub fn announce(config: &tim_config::Webhooks) -> Announce {
     }
 }
 
-/// An address as telemetry and troubles name it.
+/// Returns an endpoint's name in telemetry and health reports.
 fn name(to: Recipient) -> &'static str {
     match to {
         Recipient::Webhook => "webhook",

@@ -1,4 +1,4 @@
-//! One request: bounded in time, and accepted or not.
+//! Posts one webhook request, with a timeout.
 
 use crate::outgoing::Outgoing;
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use hyper::{Method, Request};
 use std::time::Duration;
 use tim_core::webhook::Failure;
 
-/// Why a request was not accepted.
+/// Why an endpoint did not accept a request.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal {
     #[error("returned {0}")]
@@ -24,7 +24,7 @@ impl Refusal {
     }
 }
 
-/// Posts events; cheap to clone.
+/// The HTTP client for webhooks. Cloning is cheap.
 #[derive(Debug, Clone)]
 pub(super) struct Poster(Outgoing);
 
@@ -33,7 +33,7 @@ impl Poster {
         Self(Outgoing::new(timeout))
     }
 
-    /// Posts a body; why it was not accepted. Nothing of it is in what is told.
+    /// Posts a JSON body. An error never quotes the body.
     pub(super) async fn post(
         &self,
         url: &str,
@@ -51,7 +51,7 @@ impl Poster {
         let request =
             request.map_err(|error| Refusal::NoResponse(format!("cannot build the request: {error}")))?;
         let answer = self.0.send(request).await.map_err(Refusal::NoResponse)?;
-        // A redirection is not followed: what is signed for one address is for nobody else.
+        // Redirects are not followed, because a signed body is meant for this endpoint only.
         match answer.status() {
             status if status.is_success() => Ok(()),
             status => Err(Refusal::Status(status.as_u16())),

@@ -17,7 +17,7 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::{Event, Happened, Recipient};
 use tokio::time::Instant;
 
-/// Requests side by side where each holds one event.
+/// Concurrent requests to the login state endpoint, which takes one event per request.
 const STATES_AT_ONCE: usize = 8;
 const CONTENT_TOO_LARGE: u16 = 413;
 /// A batch whose events name more offline recipients is split, which keeps their part of a request to about 500 kB.
@@ -148,7 +148,7 @@ impl Endpoint {
         answer
     }
 
-    /// One request each, those of one account one after the other.
+    /// Sends one request per event, in order for each account.
     async fn send_states(
         &self,
         events: Vec<Event>,
@@ -181,8 +181,9 @@ impl Endpoint {
         (accepted.concat(), answer.unwrap_or(Ok(0)))
     }
 
-    /// Whether who had gone is back. A backend of tim 2.0 forgets whom it hears to have gone, and has begun to remember a user again
-    /// before the login that brings them back.
+    /// Returns whether the account's presence has changed back since the event. A backend for upstream tim 2.0 discards
+    /// a user's state on an offline event, and creates that state before the user's next login, so a late event would
+    /// discard the new state.
     async fn is_outdated(&self, event: &Event, kind: Kind) -> bool {
         let Some(Happened::Presence { account, online }) = &event.happened else {
             return false;

@@ -1,15 +1,15 @@
-//! Deleted accounts: what is asked for is durable before it is answered, and done by whichever nodes live.
+//! Account deletion. The request is durable before it is acknowledged, and any live node can complete it.
 //!
-//! 1. **Begin** ([`begin`]): one transaction in the account's partition empties its credential and profile and writes the
-//!    task. From then on nobody logs in as it, nothing new begins with it, and every node ends its sessions.
-//! 2. **Detach**, at once: no relation, no membership and no rank is left in any conversation of its list, so that messages
-//!    to it and from it are refused.
-//! 3. **Erase**, when nothing of it can be under way any more ([`tim_config::Deletion::settle_seconds`]): what it sent, its
-//!    cursors, its lists, and at last the task.
+//! 1. **Begin** ([`begin`]): one transaction in the account's partition clears its credential and profile and writes
+//!    the task. From then on the account cannot log in or enter new conversations, and every node ends its sessions.
+//! 2. **Detach**, at once: its relations, memberships and ranks are removed from every conversation in its list, so
+//!    that messages to and from it are refused.
+//! 3. **Erase**, once none of its requests can be in flight ([`tim_config::Deletion::settle_seconds`]): its messages,
+//!    cursors and lists are removed, and finally the task.
 //!
-//! Each step may be done again, by any node, so nothing needs to know how far another one came: the task is done by the node
-//! whose turn it is in the view ([`turn`]), and begins anew where that has died. What a repartition copies is erased
-//! when it has been copied.
+//! Every step is idempotent, so no progress is shared between nodes. The node that owns the task in the current view
+//! ([`is_our_turn`]) runs it, and the next owner restarts it if that node fails. Rows that a repartition is copying are
+//! erased after the copy.
 
 mod address;
 mod steps;
@@ -25,28 +25,27 @@ use tim_node_runtime::{Runtime, clock, random};
 use tim_store::Deletion;
 use tokio::sync::Notify;
 
-/// How often a node looks for deletions that it was not told of, or that are its turn now.
+/// Mean interval between polls for deletions whose notification was missed or whose owner has changed.
 const LOOK_INTERVAL_MS: u64 = 10_000;
-/// The block of an account that is deleted, as it is told: for ever.
+/// The end of a deleted account's block: never.
 const FOR_EVER_MS: i64 = i64::MAX;
 
-/// Wakes those who delete.
+/// Wakes the deletion task.
 #[derive(Debug, Default)]
 pub struct DeletionNews {
-    /// Rung when a deletion has begun.
+    /// Notified when a deletion has begun.
     begun: Notify,
 }
 
 /// A deletion that has begun.
 #[derive(Debug)]
 pub struct Begun {
-    /// The task.
     pub deletion: Deletion,
-    /// Nodes that could not be told; they find out by themselves.
+    /// Nodes that could not be notified. They find the deletion by polling.
     pub untold: Vec<NodeName>,
 }
 
-/// Begins to delete an account; nothing when there is none of that id (any more).
+/// Begins to delete an account. Returns `None` if it does not exist.
 #[crate::boxed]
 pub async fn begin(
     accounts: &Accounts,
@@ -76,14 +75,14 @@ pub(super) async fn record(
         // The account may have been created in another data centre a moment ago.
         accounts.find(account).await?;
     }
-    // Of those who were never here there may be something all the same: what others have said to them.
+    // An external user who has never logged in may still have received messages.
     let unknown_too = accounts.users.are_elsewhere();
     let databases = &accounts.runtime.databases;
     databases.begin_deletion(&wanted, unknown_too).await
 }
 
-/// Until when nobody logs in as a deleted account. One that belongs to another system may come back when nothing of it can
-/// be under way any more; the database keeps it out until its deletion has ended.
+/// Returns when a deleted account's block ends. An external user may return once none of its requests can be in flight;
+/// the database keeps it out until its deletion has finished.
 fn out_until_ms(accounts: &Accounts) -> i64 {
     if !frees_ids(accounts) {
         return FOR_EVER_MS;
@@ -100,14 +99,15 @@ fn settle_ms(runtime: &Runtime) -> i64 {
     i64::try_from(runtime.config.accounts.deletion.settle_seconds * 1_000).unwrap_or(i64::MAX)
 }
 
-/// Takes the news: sessions end, and what is remembered of the account is forgotten. How many sessions.
+/// Handles a deletion notification: evicts the account from the caches and ends its local sessions. Returns their
+/// number.
 pub fn end_here(accounts: &Accounts, account: &AccountId) -> usize {
     accounts.forget(account);
     accounts.deletion_news.begun.notify_one();
     blocks::end_here(accounts, account, out_until_ms(accounts))
 }
 
-/// The accounts that are being deleted, of all databases of the map; those of a range that is just moving may be missing.
+/// Lists the pending deletions in all databases. Those in a slot range that is being moved may be missing.
 #[crate::boxed]
 pub async fn list(runtime: &Runtime) -> Result<Vec<Deletion>, Report> {
     let mut all = Vec::new();
@@ -119,15 +119,15 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Deletion>, Report> {
     Ok(all)
 }
 
-/// Whose turn a deletion is, by rendezvous hashing: the others would do the same over again.
+/// Returns whether this node owns a deletion, by rendezvous hashing. Other nodes would only repeat the work.
 fn is_our_turn(runtime: &Runtime, account: &AccountId) -> bool {
     runtime.owns(&[b"deletion\0", account.as_bytes()].concat())
 }
 
-/// Deletes what is to be deleted, until the process ends.
+/// Runs the pending deletions until the process ends.
 #[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
-    // Before it serves no deletion is its turn.
+    // A node owns no deletion until it is in the view.
     let mut members = accounts.runtime.members.clone();
     let _ = members
         .wait_for(|members| members.view().contains(&accounts.runtime.name))
@@ -143,7 +143,8 @@ pub async fn run(accounts: Arc<Accounts>) {
     }
 }
 
-/// One look over all databases; in how many milliseconds the next account may be erased, if one waits for that alone.
+/// Polls all databases once and advances this node's deletions. Returns the milliseconds until the next detached
+/// account may be erased, if there is one.
 async fn look(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Option<u64> {
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
@@ -158,9 +159,9 @@ async fn look(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Op
     let known: HashSet<AccountId> = found.iter().map(|one| one.account.clone()).collect();
     detached.retain(|account| known.contains(account));
     for deletion in &found {
-        // This node was not told: sessions may be here, and what is remembered of it may be wrong.
+        // This node missed the notification, so it may have sessions and stale cache entries.
         if !accounts.was_told_deleted(&deletion.account) {
-            // First of all: a login that begins after the news is not stopped by them, and must not find it remembered.
+            // Evict first: the block notification does not stop a later login, which must not find the account cached.
             accounts.forget(&deletion.account);
             blocks::end_here(accounts, &deletion.account, out_until_ms(accounts));
         }

@@ -1,4 +1,4 @@
-//! The steps over all conversations of an account, wherever their partitions are.
+//! The steps of a deletion that visit all of an account's conversations, in any partition.
 
 use super::address::close_address_of;
 use crate::accounts::Accounts;
@@ -13,24 +13,23 @@ use tim_core::submit::Outcome;
 use tim_node_runtime::{Runtime, random};
 use tim_store::{DeletedId, Deletion, Detached, Listed, ListedConversation, Removal};
 
-/// Pause between two pieces of a conversation, so that whoever talks meanwhile hardly waits.
+/// Pause between two batches of a conversation, so that other writers hardly wait.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How often a room is looked at whose next founder has just left it.
+/// Attempts to detach from a room whose chosen successor has just left.
 const SUCCESSOR_ATTEMPTS: u32 = 10;
 
-/// Why a deletion does not go on just now. It is tried again.
+/// Why a deletion has paused. It is retried.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Stopped {
-    /// Rows are to go where they are being copied.
+    /// A repartition is copying the rows to delete.
     #[error("a repartition is copying a slot range")]
     Copying,
-    /// Who was to have a room has left it, again and again.
+    /// On every attempt, the founder's successor had left the room.
     #[error("room membership kept changing while it was being read")]
     Restless,
     /// The room's home did not store the event.
     #[error("a room's new founder could not be replicated")]
     NotRestated,
-    /// A database cannot do it now.
     #[error("{0}")]
     Database(Report),
 }
@@ -42,7 +41,7 @@ impl From<Report> for Stopped {
 }
 
 impl Stopped {
-    /// The troubles of databases are told elsewhere, and the others pass.
+    /// Logs at debug level: database errors are reported elsewhere, and the other causes are transient.
     pub(super) fn tell(&self) {
         tracing::debug!(reason = %self, "the deletion of an account goes on later");
     }
@@ -55,7 +54,7 @@ fn done(removal: Removal) -> Result<(), Stopped> {
     }
 }
 
-/// Nobody can send to the account, or in its name, any more.
+/// Detaches the account from its conversations, so that no message can be sent to or from it.
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
     Box::pin(close_address_of(runtime, deletion)).await?;
     for listed in runtime.databases.listed(&deletion.account).await? {
@@ -172,14 +171,14 @@ async fn remove_grants(
     }
 }
 
-/// Takes the account out of everything, and the task with it. What is done is taken off its list, so that an attempt that
-/// follows begins where this one has ended. The other side of a chat keeps it in its list: what that one has said is erased
-/// with that one, whose deletion goes by the list.
+/// Erases the account's data, and then the task. Each finished conversation is removed from the account's list, so a
+/// retry continues where this attempt stopped. The peer of a direct conversation keeps it listed, because the peer's
+/// own deletion finds its messages through that list.
 pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<(), Stopped> {
     let account = &deletion.account;
     Box::pin(close_address_of(&accounts.runtime, deletion)).await?;
     for listed in accounts.runtime.databases.listed(account).await? {
-        // Once more: something may have been under way when it was done first.
+        // Repeated, because a request may have been in flight during the first pass.
         detach_one(&accounts.runtime, deletion, &listed).await?;
         erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
         remove_grants(&accounts.runtime, deletion, &listed.conversation).await?;

@@ -1,4 +1,4 @@
-//! The keys of an issuer: which are known, how old they are, and when they are to be read again. No I/O.
+//! The cache of an issuer's keys, and the rules for refreshing it. It does no I/O.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,11 +10,11 @@ use std::sync::Arc;
 use tim_config::JsonWebTokens;
 use tim_core::time::Moment;
 
-/// Most keys of an issuer.
+/// Maximum keys in a key set.
 const KEYS_MAX: usize = 100;
-/// Keys are read at most this often, whatever tokens name.
+/// Minimum interval between fetches, whichever key IDs tokens name.
 const READ_INTERVAL_MS: u64 = 10_000;
-/// And so long after they could not be read.
+/// Minimum interval after a failed fetch.
 const RETRY_INTERVAL_MS: u64 = 1_000;
 
 /// A JWK set. Its keys are parsed one by one, because unsupported keys must be ignored (RFC 7517, section 5).
@@ -23,20 +23,19 @@ pub(super) struct KeySet {
     keys: Vec<serde_json::Value>,
 }
 
-/// One key.
 pub(super) struct Key {
     pub(super) id: Option<String>,
-    /// The only algorithm it is for, as text, where it says so.
+    /// The only algorithm that the key may be used with, if the JWK names one.
     pub(super) algorithm: Option<String>,
     pub(super) key: DecodingKey,
 }
 
-/// The keys as they were read.
+/// The keys from one fetch.
 pub(super) struct Known {
     pub(super) keys: Vec<Key>,
 }
 
-/// Shows no key: one kind of them is a secret.
+/// Prints no key, because an HMAC key is a secret.
 impl fmt::Debug for Known {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} keys", self.keys.len())
@@ -44,7 +43,7 @@ impl fmt::Debug for Known {
 }
 
 impl Known {
-    /// One key that both sides know.
+    /// Wraps a shared HMAC secret.
     pub(super) fn secret(secret: &[u8]) -> Self {
         Self {
             keys: vec![Key {
@@ -55,14 +54,14 @@ impl Known {
         }
     }
 
-    /// The public keys of a set that verify signatures; nothing when there are none, or far too many.
+    /// Returns a set's public verification keys, or `None` if it has none or exceeds [`KEYS_MAX`].
     pub(super) fn published(set: &KeySet) -> Option<Self> {
         let keys: Vec<Key> = set.keys.iter().filter_map(public).collect();
         (!keys.is_empty() && set.keys.len() <= KEYS_MAX).then_some(Self { keys })
     }
 
     fn has(&self, id: &str) -> bool {
-        // A secret has no name, and is meant whatever a token says.
+        // A key without an ID, such as a shared secret, matches any `kid`.
         self.keys
             .iter()
             .any(|key| key.id.as_deref().is_none_or(|own| own == id))
@@ -72,7 +71,7 @@ impl Known {
 fn public(jwk: &serde_json::Value) -> Option<Key> {
     let jwk = Jwk::deserialize(jwk).ok()?;
     let verifies = matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature));
-    // A secret that is published is none.
+    // A symmetric key in a published set is not secret.
     let symmetric = matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
     if !verifies || symmetric {
         return None;
@@ -96,24 +95,24 @@ fn integer(text: &str) -> Option<Vec<u8>> {
     Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
-/// Whether keys have to be read.
+/// Whether the keys must be fetched.
 #[derive(Debug)]
 pub(super) enum Need {
-    /// No.
+    /// No fetch is due or allowed; use these keys.
     Nothing(Arc<Known>),
-    /// It is time, and these serve until then.
+    /// A refresh is due; these keys remain usable meanwhile.
     Soon(Arc<Known>),
-    /// Nothing can be said without.
+    /// The token cannot be verified without a fetch.
     Now,
-    /// There are none, and it was tried a moment ago.
+    /// There are no usable keys, and the last fetch was too recent to retry.
     InVain,
 }
 
-/// What is known, and since when.
+/// The cached keys and the time of their fetch.
 #[derive(Debug)]
 pub(super) struct Store {
     known: Option<(Arc<Known>, Moment)>,
-    /// From when on they may be read again.
+    /// The earliest time of the next fetch.
     again_at: Option<Moment>,
     refresh_ms: u64,
     age_max_ms: u64,
@@ -129,13 +128,13 @@ impl Store {
         }
     }
 
-    /// Keys that are not too old.
+    /// Returns the keys unless they have exceeded their maximum age.
     pub(super) fn usable(&self, now: Moment) -> Option<Arc<Known>> {
         let (keys, read) = self.known.as_ref()?;
         (now.since_ms(*read) < self.age_max_ms).then(|| Arc::clone(keys))
     }
 
-    /// What a token that names a key needs.
+    /// Decides whether a token with this key ID requires a fetch.
     pub(super) fn need(&self, key_id: Option<&str>, now: Moment) -> Need {
         let may_read = self.again_at.is_none_or(|at| at <= now);
         let keys = match self.usable(now) {
@@ -151,7 +150,7 @@ impl Store {
         match (has, fresh || !may_read) {
             (true, true) => Need::Nothing(keys),
             (true, false) => Need::Soon(keys),
-            // Somebody may invent names of keys: the issuer is not asked for each of them.
+            // Clients can invent key IDs, so an unknown one does not always cause a fetch.
             (false, _) if !may_read => Need::Nothing(keys),
             (false, _) => Need::Now,
         }
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_read_when_due_when_unknown_and_never_too_often() {
+    fn keys_are_fetched_when_due_or_unknown_within_the_rate_limit() {
         let (mut store, begin) = (store(), Moment(1_000_000));
         assert!(matches!(store.need(Some("a"), begin), Need::Now));
         store.read(named("a"), begin);
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_without_a_public_key_is_none() {
+    fn key_set_without_a_public_key_is_rejected() {
         let set = |text: &str| serde_json::from_str::<KeySet>(text).unwrap();
         assert!(Known::published(&set(r#"{"keys": []}"#)).is_none());
         let published_secret = r#"{"keys": [{"kty": "oct", "k": "c2VjcmV0", "kid": "a"}]}"#;

@@ -1,4 +1,4 @@
-//! Logins with JSON Web Tokens of another user system: who made the token says who logs in.
+//! Logins with JSON Web Tokens from an external issuer, whose claims name the user.
 
 mod account;
 mod keys;
@@ -17,33 +17,33 @@ use tim_node_runtime::board::{Board, Effect, Place};
 use tim_node_runtime::clock;
 pub(crate) use verify::Identity;
 
-/// How long the issuer may take to tell its keys.
+/// Timeout for fetching the issuer's keys.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Largest set of keys, or secret, in bytes.
+/// Maximum size of a key set or secret.
 const KEYS_BYTES_MAX: usize = 256 << 10;
 
-/// Why a token lets nobody in.
+/// Why a token was not accepted.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Denied {
-    /// It is not a token of the issuer, not for us, or not now.
+    /// Its signature, issuer, audience or validity period is wrong.
     Wrong,
     /// The issuer's keys cannot be read.
     NoKeys,
 }
 
-/// Knows the tokens of one issuer.
+/// Verifies the tokens of one issuer.
 #[derive(Debug)]
 pub(crate) struct Tokens {
     config: JsonWebTokens,
     store: Mutex<Store>,
-    /// Only one reads the keys at a time; others wait for what it finds.
+    /// One task fetches the keys at a time, and the others wait for its result.
     reading: tokio::sync::Mutex<()>,
     outgoing: Outgoing,
     board: Arc<Board>,
 }
 
 impl Tokens {
-    /// Nothing, where no issuer is configured.
+    /// Returns `None` if no issuer is configured.
     pub(crate) fn new(config: &JsonWebTokens, board: Arc<Board>) -> Option<Self> {
         (!config.issuer.is_empty()).then(|| Self {
             store: Mutex::new(Store::new(config)),
@@ -59,7 +59,7 @@ impl Tokens {
         self.config.allow_registration
     }
 
-    /// Whose token it is.
+    /// Verifies a token and returns its user.
     pub(crate) async fn identity(&self, token: &str) -> Result<Identity, Denied> {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;
@@ -67,18 +67,18 @@ impl Tokens {
         verify::identity(&self.config, &keys, &header, token, now).map_err(wrong)
     }
 
-    /// The keys as they are known, read again when that is due or a key is wanted that they do not have.
+    /// Returns the cached keys, after a fetch if one is due or `key_id` is unknown.
     async fn keys(&self, key_id: Option<&str>) -> Result<Arc<Known>, Denied> {
         let need = self.store.lock().need(key_id, clock::now());
         match need {
             Need::Nothing(keys) => return Ok(keys),
             Need::InVain => return Err(Denied::NoKeys),
-            // What is there serves all but the one who reads.
+            // Another task is refreshing, and the cached keys are still usable.
             Need::Soon(keys) if self.reading.try_lock().is_err() => return Ok(keys),
             Need::Soon(_) | Need::Now => {}
         }
         let _only = self.reading.lock().await;
-        // Whoever was before may have read them.
+        // The previous holder of the lock may have fetched them.
         let need = self.store.lock().need(key_id, clock::now());
         match need {
             Need::Nothing(keys) => return Ok(keys),
@@ -129,7 +129,7 @@ impl Tokens {
     }
 }
 
-/// Whoever sent it learns only that it is wrong; which check it failed is for those who set the issuer up.
+/// Logs the failed check for the administrator. The client learns only that the token is invalid.
 fn wrong(reason: &'static str) -> Denied {
     refused(reason);
     Denied::Wrong

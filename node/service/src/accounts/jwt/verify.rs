@@ -1,4 +1,4 @@
-//! Whether a token is the issuer's, for us, and good now. No I/O, and no clock of its own.
+//! Verifies a token's signature and claims. It does no I/O and reads no clock.
 
 use super::super::CREDENTIAL_BYTES_MAX;
 use super::keys::Known;
@@ -6,14 +6,14 @@ use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 use tim_config::{JsonWebTokens, JwtAlgorithm};
 
-/// Who a token says logs in.
+/// The user that a token names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub name: String,
     pub domain: Option<String>,
 }
 
-/// What of a token's head decides about its key.
+/// The header fields that select a token's key.
 #[derive(Debug)]
 pub(super) struct Header {
     algorithm: Algorithm,
@@ -37,10 +37,7 @@ fn algorithm(configured: JwtAlgorithm) -> Algorithm {
     }
 }
 
-/// The head of a token that may be verified at all.
-///
-/// # Errors
-/// Which check it fails.
+/// Decodes a token's header and checks that its algorithm is allowed. The error names the failed check.
 pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'static str> {
     let header = jsonwebtoken::decode_header(token)
         .map_err(|_| "not a JSON Web Token, or its algorithm is unsupported")?;
@@ -56,10 +53,8 @@ pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'st
         .ok_or("the signing algorithm is not listed in accounts.jwt.algorithms")
 }
 
-/// Who it says logs in, if everything about it is right; `now` in Unix seconds.
-///
-/// # Errors
-/// Which check it fails. The issuer's claims are only looked at once the signature is.
+/// Verifies the signature and then the claims, and returns the user. `now` is in Unix seconds. The error names the
+/// failed check.
 pub(super) fn identity(
     config: &JsonWebTokens,
     keys: &Known,
@@ -74,7 +69,7 @@ pub(super) fn identity(
     });
     let claims = fitting.find_map(|key| {
         let mut signature = Validation::new(header.algorithm);
-        // The claims are looked at below, by the clock that we are given.
+        // The claims are checked below, against `now`.
         signature.validate_exp = false;
         signature.validate_aud = false;
         signature.required_spec_claims.clear();
@@ -103,7 +98,7 @@ pub(super) fn identity(
     })
 }
 
-/// Of the issuer, for us, not over and already begun.
+/// Checks `iss`, `aud`, `exp` and `nbf`.
 fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
     let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);
     let issued = claims.get("iss").is_some_and(|issuer| is(issuer, &config.issuer));
@@ -113,7 +108,7 @@ fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Resul
     });
     let leeway = i64::try_from(config.leeway_seconds).unwrap_or(0);
     let time = |claim: &str| claims.get(claim).map(|time| time.as_f64().unwrap_or(f64::NAN));
-    // Whole seconds are exact; what is no number compares as false.
+    // Whole seconds are exact in an `f64`. A claim that is not a number is NaN and fails its comparison.
     #[allow(clippy::cast_precision_loss, reason = "seconds since 1970 have 31 bits")]
     let (latest, earliest) = ((now - leeway) as f64, (now + leeway) as f64);
     let checks = [
@@ -166,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_token_says_who_logs_in() {
+    fn valid_token_yields_its_identity() {
         let told = looked_at(&token(Algorithm::HS256, b"secret", &claims()));
         let alice = Identity {
             name: "alice".to_owned(),
@@ -176,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn every_wrong_claim_keeps_out() {
+    fn each_invalid_claim_is_rejected() {
         for (claim, value) in [
             ("iss", json!("other")),
             ("iss", Value::Null),
@@ -211,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn another_key_algorithm_or_text_keeps_out() {
+    fn wrong_key_algorithm_or_encoding_is_rejected() {
         let good = token(Algorithm::HS256, b"secret", &claims());
         let (head, signature) = good.rsplit_once('.').unwrap();
         let (_, body) = head.split_once('.').unwrap();

@@ -1,5 +1,7 @@
-//! The stored forms of passwords: ours, argon2id in PHC form, and two of the reference engine. Its bcrypt hashes are stored as they are;
-//! the 64 bits that its servers of 2.0 keep are a checksum over an MD5, and are hashed once more before they are stored.
+//! The formats of stored password hashes: argon2id in PHC format, and two from upstream tim.
+//!
+//! Upstream's bcrypt hashes are stored unchanged. Upstream 2.0 keeps a 64-bit checksum of an MD5 hash, which is hashed
+//! again before it is stored.
 
 use super::{HashError, marks};
 use argon2::password_hash::{PasswordHash, Salt};
@@ -11,17 +13,18 @@ use tim_node_runtime::random;
 use zeroize::Zeroizing;
 
 const CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
-/// What stands in front of our hash of what a server of 2.0 had.
+/// Prefix of the argon2id hash of an upstream 2.0 checksum.
 const CHECKSUM_2_0: &str = "$tim-2.0";
-/// KiB and passes for that hash: an import is long, and each goes with the first login.
+/// Memory in KiB and iterations for that hash. They are low because imports are large, and the first login replaces the
+/// hash.
 const CHECKSUM_COST: (u32, u32) = (1_024, 1);
 
 const SALT_BYTES: usize = 16;
-/// Bytes of an argon2id hash.
+/// Output length of argon2id.
 pub(super) const HASH_BYTES: usize = 32;
-/// What a bcrypt hash begins with, whichever its version.
+/// Prefix of every version of bcrypt hash.
 const BCRYPT: &str = "$2";
-/// More than so many bytes bcrypt does not look at, and nobody can have been registered with.
+/// bcrypt ignores input beyond this length, so upstream tim cannot have registered a longer one.
 const BCRYPT_BYTES_MAX: usize = 72;
 /// Highest costs that are verified. The Argon2 limits are those of `accounts.passwords`. One costlier hash could exhaust
 /// the node's memory or occupy a worker for hours.
@@ -36,7 +39,7 @@ const FRAMEWORK_LABELS: [&str; 5] = [
     "bcrypt$",
     "argon2",
 ];
-/// How the hashes that this node computes begin.
+/// Prefix of the hashes that this node computes.
 const CURRENT: &str = "$argon2id$v=19$";
 
 /// The hashes that [`is_verifiable`] accepts, for error messages.
@@ -99,11 +102,11 @@ pub(crate) fn is_outdated(stored: &str) -> bool {
     !stored.starts_with(CURRENT)
 }
 
-/// The stored form of a password.
+/// A stored password hash.
 #[derive(Debug, Clone)]
 pub(crate) struct Stored {
     text: String,
-    /// What was hashed in front of the password, by other engines.
+    /// The prefix that upstream tim hashed before the password.
     before: Vec<u8>,
 }
 
@@ -117,7 +120,7 @@ impl From<String> for Stored {
 }
 
 impl Stored {
-    /// A form that may be another engine's, which hashed something in front of the password.
+    /// Wraps a stored hash, and computes the prefix only if the hash may come from upstream tim.
     pub(crate) fn of(text: String, before: impl FnOnce() -> Vec<u8>) -> Self {
         match is_foreign(&text) {
             true => Self {
@@ -134,15 +137,12 @@ fn is_foreign(stored: &str) -> bool {
     stored.starts_with(BCRYPT) || is_of_2_0(stored)
 }
 
-/// Whether a stored form was made of what a server of 2.0 had, which looked at no domain.
+/// Returns whether a hash wraps an upstream 2.0 checksum, which does not include the domain.
 pub(crate) fn is_of_2_0(stored: &str) -> bool {
     stored.starts_with(CHECKSUM_2_0)
 }
 
-/// The stored form of what a server of 2.0 had.
-///
-/// # Errors
-/// When argon2 refuses its parameters.
+/// Converts an upstream 2.0 checksum to its stored form. Fails if argon2 rejects the parameters.
 pub(crate) fn of_2_0(checksum: u64) -> Result<String, HashError> {
     let (memory_kib, passes) = CHECKSUM_COST;
     let params = Params::new(memory_kib, passes, 1, Some(HASH_BYTES)).map_err(|_| HashError::Malformed)?;
@@ -183,7 +183,7 @@ pub(super) fn hash(password: &str, params: &Params, memory: &mut Vec<Block>) -> 
     ))
 }
 
-/// Whether a password fits a stored form. Without one it takes as long and says no.
+/// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
 pub(super) fn verify(
     password: &str,
     stored: Option<&Stored>,
@@ -198,7 +198,7 @@ pub(super) fn verify(
         let ours = Stored::from(ours.to_owned());
         return verify(&checksum.to_string(), Some(&ours), params, memory);
     }
-    // Accounts of another user system have none.
+    // External users have no hash.
     let Some(stored) = stored
         .map(|stored| stored.text.as_str())
         .filter(|text| !marks::is_disabled(text))
@@ -206,13 +206,13 @@ pub(super) fn verify(
         hash(password, params, memory)?;
         return Ok(false);
     };
-    // The stored parameters count, not today's: they may have been raised since.
+    // Uses the stored parameters, because the configured ones may have changed since.
     let stored = Argon2Hash::parse(stored).ok_or(HashError::Malformed)?;
     let output = compute(&stored.hasher, (password, &stored.salt), memory)?;
     Ok(aws_lc_rs::constant_time::verify_slices_are_equal(&output, &stored.output).is_ok())
 }
 
-/// As servers of 2.0 do it.
+/// Computes a password's checksum as upstream 2.0 does.
 fn checksum_of_2_0(before: &[u8], password: &str) -> u64 {
     let hashed = Md5::new().chain_update(before).chain_update(password);
     CHECKSUM.checksum(&hashed.finalize())
@@ -233,8 +233,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_of_2_0_fits_what_its_server_had() {
-        // Reckoned apart from this program, for the id 0x0123456789abcdef, the default salt and the password "secret".
+    fn upstream_2_0_checksum_is_verified() {
+        // Computed independently for the ID 0x0123456789abcdef, the default salt and the password "secret".
         const CHECKSUM: u64 = 9_828_832_962_687_143_816;
         let mut before = 0x0123_4567_89ab_cdef_u64.to_be_bytes().to_vec();
         before.extend_from_slice(tim_wire::account_id::DEFAULT_SALT);

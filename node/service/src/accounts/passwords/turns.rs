@@ -1,21 +1,22 @@
-//! Whose hash is computed next.
+//! Fair scheduling of password hashes.
 //!
-//! Logins and new passwords take turns, and so do those who ask: whoever asks for a thousand hashes waits for a thousand, and
-//! nobody else does. Where all places are taken, the one who has most gives its last place to whoever has less.
+//! Logins and new passwords alternate, and requesters are served round-robin, so a requester with a thousand jobs
+//! delays only itself. When a queue is full, the requester with the most jobs loses its newest one to a requester with
+//! fewer.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 
-/// What a hash is for.
+/// The purpose of a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A password is compared with the stored one.
+    /// Verifying a password.
     Login,
-    /// A password is chosen: a registration, or another one for an account.
+    /// A registration or a password change.
     NewPassword,
 }
 
-/// All jobs that wait, by what they are for and by who asks.
+/// The waiting jobs, by purpose and requester.
 #[derive(Debug)]
 pub(super) struct Turns<K, J> {
     logins: Line<K, J>,
@@ -24,7 +25,7 @@ pub(super) struct Turns<K, J> {
 }
 
 impl<K: Copy + Eq + Hash, J> Turns<K, J> {
-    /// So many may wait for each purpose.
+    /// `places` is the capacity for each purpose.
     pub(super) fn new(places: usize) -> Self {
         Self {
             logins: Line::new(places),
@@ -33,8 +34,8 @@ impl<K: Copy + Eq + Hash, J> Turns<K, J> {
         }
     }
 
-    /// Puts a job behind the others of whoever asks. What finds no place comes back: this job, or the last one of whoever has
-    /// most.
+    /// Queues a job behind the requester's others. If the queue is full, returns the rejected job: this one, or the
+    /// newest of the requester with the most.
     pub(super) fn push(&mut self, purpose: Purpose, asker: K, job: J) -> Option<J> {
         match purpose {
             Purpose::Login => self.logins.push(asker, job),
@@ -42,7 +43,6 @@ impl<K: Copy + Eq + Hash, J> Turns<K, J> {
         }
     }
 
-    /// The job whose turn it is.
     pub(super) fn pop(&mut self) -> Option<J> {
         let logins_first = self.next == Purpose::Login;
         if logins_first && let Some(job) = self.logins.pop() {
@@ -57,14 +57,14 @@ impl<K: Copy + Eq + Hash, J> Turns<K, J> {
     }
 }
 
-/// Jobs of one purpose.
+/// The queue for one purpose.
 #[derive(Debug)]
 struct Line<K, J> {
     places: usize,
     taken: usize,
-    /// Who has none here is not here.
+    /// Holds no empty queues.
     waiting: HashMap<K, VecDeque<J>>,
-    /// Everybody who is, in the order of their turns.
+    /// The keys of `waiting`, in round-robin order.
     askers: VecDeque<K>,
 }
 
@@ -83,7 +83,7 @@ impl<K: Copy + Eq + Hash, J> Line<K, J> {
         if self.taken >= self.places {
             let own = self.waiting.get(&asker).map_or(0, VecDeque::len);
             let longest = self.waiting.values_mut().max_by_key(|jobs| jobs.len());
-            // Nobody gives a place to whoever has as many then.
+            // Evicts only from a requester that would still have at least as many jobs.
             let Some(jobs) = longest.filter(|jobs| jobs.len() > own + 1) else {
                 return Some(job);
             };
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_asks_for_many_waits_for_them_alone() {
+    fn requesters_are_served_round_robin() {
         let mut turns = Turns::new(10);
         for job in ["a1", "a2", "a3"] {
             assert_eq!(turns.push(Purpose::Login, 'a', job), None);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_most_places_gives_one_to_who_has_less() {
+    fn largest_requester_is_evicted_from_a_full_queue() {
         let mut turns = Turns::new(4);
         for job in ["a1", "a2", "a3", "a4"] {
             assert_eq!(turns.push(Purpose::Login, 'a', job), None);
@@ -164,13 +164,13 @@ mod tests {
         assert_eq!(turns.push(Purpose::Login, 'b', "b1"), Some("a4"));
         assert_eq!(turns.push(Purpose::Login, 'b', "b2"), Some("a3"));
         assert_eq!(turns.push(Purpose::Login, 'b', "b3"), Some("b3"), "both have two");
-        // The places of another purpose are others.
+        // Each purpose has its own capacity.
         assert_eq!(turns.push(Purpose::NewPassword, 'a', "new"), None);
         assert_eq!(order(&mut turns), ["a1", "new", "b1", "a2", "b2"]);
         assert_eq!(
             turns.push(Purpose::Login, 'a', "again"),
             None,
-            "all places are free"
+            "the queue is empty"
         );
         assert_eq!(order(&mut turns), ["again"]);
     }

@@ -1,4 +1,4 @@
-//! Tags in bounded number, each for a while. A node has three for every account that is online, so it matters what one takes.
+//! A cache of tags, bounded by count and age. A node holds three per online account, so the size of an entry matters.
 
 use super::tag::Tag;
 use lru::LruCache;
@@ -7,10 +7,9 @@ use std::hash::Hash;
 use std::time::Duration;
 use tim_core::time::Moment;
 
-/// Tags by what they are found by.
 #[derive(Debug)]
 pub(super) struct Kept<K: Hash + Eq> {
-    /// In the order in which they came, as nothing that is only read moves: what came last is what a reconnect asks for.
+    /// In insertion order, because reads do not promote: reconnects need the newest entries.
     tags: Mutex<LruCache<K, (Tag, Moment)>>,
     count_max: usize,
     kept_ms: u64,
@@ -19,14 +18,14 @@ pub(super) struct Kept<K: Hash + Eq> {
 impl<K: Hash + Eq> Kept<K> {
     pub(super) fn new(count_max: usize, kept_for: Duration) -> Self {
         Self {
-            // One with a bound takes the memory for all of them at once.
+            // A bounded cache would allocate its capacity at once.
             tags: Mutex::new(LruCache::unbounded()),
             count_max,
             kept_ms: u64::try_from(kept_for.as_millis()).unwrap_or(u64::MAX),
         }
     }
 
-    /// Keeps a tag from now on, in place of what was there; the oldest go where they are too many or too old.
+    /// Inserts or replaces a tag, and evicts the oldest ones that exceed the count or age limit.
     pub(super) fn insert(&self, key: K, tag: Tag, now: Moment) {
         let mut tags = self.tags.lock();
         tags.put(key, (tag, now));
@@ -69,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_where_they_are_too_many_and_after_their_time() {
+    fn oldest_tags_are_evicted_by_count_and_age() {
         let kept = Kept::new(2, Duration::from_secs(10));
         let at = |seconds: u64| Moment(seconds * 1_000);
         for number in 1..=3 {
@@ -79,13 +78,13 @@ mod tests {
         let numbers = |now| (1..=3).filter(move |number| kept.get(number, now).is_some());
         assert!(numbers(at(3)).eq([2, 3]));
         kept.insert(2, tag(2), at(4));
-        assert!(numbers(at(13)).eq([2]), "its time begins anew");
+        assert!(numbers(at(13)).eq([2]), "its lifetime restarts");
         assert_eq!(kept.count(at(13)), 1);
         assert_eq!(kept.count(at(14)), 0);
     }
 
     #[test]
-    fn none_are_kept_where_none_shall_be() {
+    fn zero_capacity_caches_nothing() {
         let kept = Kept::new(0, Duration::from_secs(10));
         kept.insert(1, tag(1), Moment(0));
         assert_eq!(kept.count(Moment(0)), 0);

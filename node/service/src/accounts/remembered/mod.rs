@@ -1,7 +1,7 @@
-//! Passwords that were verified lately, so that a reconnect costs no new hash, at whichever node.
+//! A cluster-wide cache of recently verified passwords, so that a reconnect to any node needs no new hash.
 //!
-//! A node remembers what it has verified itself, and keeps for others the tags of accounts whose presence shards it owns.
-//! Both are in memory alone, and bounded by number and age. See `docs/adr/2026-11-22-the-cluster-remembers-passwords.md`.
+//! A node caches its own verifications, and holds other nodes' tags for the accounts whose presence shards it owns.
+//! Both caches are in memory only, and bounded by count and age.
 
 mod kept;
 mod owners;
@@ -24,17 +24,17 @@ use tim_peer::passwords::TagBytes;
 use tokio::sync::Semaphore;
 use tries::Tries;
 
-/// Logins that ask other nodes at once; more are hashed without asking.
+/// Maximum concurrent lookups at other nodes. Further logins are hashed without one.
 const ASKING_MAX: usize = 1_024;
 
-/// What this node remembers.
+/// This node's part of the password cache.
 #[derive(Debug)]
 pub struct Remembered {
     key: hmac::Key,
     kept_for: Duration,
-    /// What this node has verified, or an owner has vouched for.
+    /// Tags that this node has verified, or that a shard owner has confirmed.
     own: Kept<AccountId>,
-    /// What other nodes have verified.
+    /// Tags that other nodes have verified.
     others: Kept<TagName>,
     tries: Tries,
     is_off: bool,
@@ -50,7 +50,7 @@ impl Remembered {
             key,
             kept_for,
             own: Kept::new(config.remembered_max as usize, kept_for),
-            // Each node's tags are kept by so many owners: as many as that fall to each node.
+            // Each tag goes to `SHARD_REPLICAS` owners, so a node receives that many times its own number.
             others: Kept::new(config.remembered_max as usize * SHARD_REPLICAS, kept_for),
             tries: Tries::new(count_max),
             is_off: count_max == 0,
@@ -59,19 +59,18 @@ impl Remembered {
         }
     }
 
-    /// What stands for a password of an account.
     pub(super) fn tag(&self, account: &AccountId, stored: &str, password: &str) -> Tag {
         Tag::new(&self.key, account, stored, password)
     }
 
-    /// Whether this very password was verified here lately.
+    /// Returns whether this node has recently verified the tag's password.
     pub(super) fn knows(&self, account: &AccountId, tag: &Tag) -> bool {
         let known = self.own.get(account, clock::now());
         known.is_some_and(|known| known.is(tag))
     }
 
-    /// Whether an account that may be remembered here may be tried by an address that has guessed too often. That counts as a
-    /// try.
+    /// Counts an attempt from a rate-limited address against the account's own limit. Returns whether the cache may be
+    /// checked.
     pub(super) fn may_be_tried(&self, account: &AccountId) -> bool {
         self.tries.take(account, clock::now())
     }
@@ -80,14 +79,14 @@ impl Remembered {
         self.own.insert(account.clone(), tag, clock::now());
     }
 
-    /// Begins the time of an account's tag anew; nothing where it has none any more.
+    /// Restarts the lifetime of an account's tag and returns it, unless it has been evicted.
     fn renew(&self, account: &AccountId) -> Option<Tag> {
         let tag = self.own.get(account, clock::now())?;
         self.remember(account, tag);
         Some(tag)
     }
 
-    /// Keeps tags for others.
+    /// Stores tags from other nodes.
     pub fn keep(&self, tags: impl IntoIterator<Item = TagBytes>) {
         let now = clock::now();
         for tag in tags.into_iter().map(Tag::from_bytes) {
@@ -95,13 +94,13 @@ impl Remembered {
         }
     }
 
-    /// How many tags there are: its own, and kept for others.
+    /// Returns the number of this node's own tags, and of those held for other nodes.
     pub fn counts(&self) -> (u64, u64) {
         let now = clock::now();
         (self.own.count(now) as u64, self.others.count(now) as u64)
     }
 
-    /// Whether a tag is kept for others.
+    /// Returns whether a tag is held for other nodes.
     pub fn keeps(&self, tag: &TagBytes) -> bool {
         let tag = Tag::from_bytes(*tag);
         let kept = self.others.get(&tag.name(), clock::now());
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn only_exactly_what_was_verified_is_known() {
+    fn only_the_verified_password_is_cached() {
         let remembered = remembered(&Passwords::default());
         let (alice, bob) = (AccountId::new("alice").unwrap(), AccountId::new("bob").unwrap());
         let tag = remembered.tag(&alice, "$stored$1", "secret");
@@ -129,11 +128,11 @@ mod tests {
         assert!(!knows(&alice, "$stored$1", "other"));
         assert!(!knows(&alice, "$stored$2", "secret"), "the password was changed");
         assert!(!knows(&bob, "$stored$1", "secret"));
-        assert!(!remembered.keeps(&tag.bytes()), "nobody gave it to keep");
+        assert!(!remembered.keeps(&tag.bytes()), "no peer has sent it");
     }
 
     #[test]
-    fn what_is_kept_for_others_is_told_by_the_whole_tag() {
+    fn peer_tags_are_compared_in_full() {
         let remembered = remembered(&Passwords::default());
         let mut tag: TagBytes = [3; 32];
         remembered.keep([tag]);
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_bounded_and_can_be_switched_off() {
+    fn cache_is_bounded_and_can_be_disabled() {
         let bounded = remembered(&Passwords {
             remembered_max: 10,
             ..Passwords::default()

@@ -1,4 +1,4 @@
-//! Telling the owners of an account's presence shard what was verified, and asking them.
+//! Sends tags to the owners of an account's presence shard, and looks them up there.
 
 use super::tag::Tag;
 use crate::accounts::Accounts;
@@ -17,19 +17,19 @@ use tim_telemetry::{Kind, Span, attribute, names};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
-/// A login waits so long for the owners before it is hashed: a hash alone takes a tenth of that.
+/// How long a login waits for the owners before it hashes the password, which takes a tenth of this.
 const ASK_LIMIT: Duration = Duration::from_millis(150);
-/// Tags that wait to be told; more are not told.
+/// Maximum queued tags. Further ones are not sent.
 const WAITING_MAX: usize = 16_384;
-/// So long tags are gathered before they are told.
+/// How long tags are batched before they are sent.
 const GATHER: Duration = Duration::from_millis(20);
-/// Tags of live sessions are repeated at this rate: so many, so often, which is 2,000 per second.
+/// Batch size and pause for resending the tags of live sessions: 2,000 per second.
 const REPEATED_AT_ONCE: usize = 200;
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
-/// They are repeated at least twice in the time that they are kept for, and no more often than this.
+/// Tags are resent twice per lifetime, but no more often than this.
 const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// What waits to be told to the owners.
+/// The tags that have yet to be sent to their owners.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     tags: Mutex<Vec<(AccountId, Tag)>>,
@@ -51,7 +51,7 @@ impl Waiting {
     }
 }
 
-/// Remembers a verified password, here and, soon, at the owners.
+/// Caches a verified password locally, and queues its tag for the owners.
 pub(in crate::accounts) fn tell(accounts: &Accounts, account: &AccountId, tag: Tag) {
     let remembered = &accounts.remembered;
     if !remembered.is_off {
@@ -60,7 +60,7 @@ pub(in crate::accounts) fn tell(accounts: &Accounts, account: &AccountId, tag: T
     }
 }
 
-/// Whether a password was verified lately anywhere; then it is remembered here, too.
+/// Returns whether any node has recently verified the password, and if so caches it locally.
 pub(in crate::accounts) async fn knows(accounts: &Accounts, account: &AccountId, tag: Tag) -> bool {
     if accounts.remembered.is_off {
         return false;
@@ -70,7 +70,7 @@ pub(in crate::accounts) async fn knows(accounts: &Accounts, account: &AccountId,
     let source = if known { "owners" } else { "hash" };
     span.set(attribute(&names::PASSWORD_SOURCE, source));
     if known {
-        // After a change of the view one of the owners may be new.
+        // An owner may be new after a view change.
         tell(accounts, account, tag);
     }
     known
@@ -102,13 +102,13 @@ async fn ask(accounts: &Accounts, account: &AccountId, tag: &TagBytes) -> bool {
 
 fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a NodeName> + use<'a> {
     let owners = placement::shard_owners_of(account, view);
-    // A node that is alone remembers for itself, and need not keep it twice.
+    // A single node has the tag in its own cache already.
     let are_two = owners.follower.is_some();
     let both = [owners.primary, owners.follower].into_iter().flatten();
     both.filter(move |_| are_two)
 }
 
-/// Tells the owners for as long as the node runs: what is verified, and again what live sessions logged in with.
+/// Sends new tags to their owners and resends those of live sessions, until the process ends.
 #[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
     tokio::join!(tell_what_is_new(&accounts), repeat(&accounts));
@@ -126,8 +126,7 @@ async fn tell_what_is_new(accounts: &Accounts) {
     }
 }
 
-/// Repeats the tags of live sessions: to owners that are new, after a change of the view, and to all of them before they
-/// forget.
+/// Resends the tags of live sessions: to new owners after a view change, and to all owners before the tags expire.
 async fn repeat(accounts: &Accounts) {
     let mut members = accounts.runtime.members.clone();
     let mut told = members.borrow_and_update().clone();
@@ -137,7 +136,7 @@ async fn repeat(accounts: &Accounts) {
         let whole = tokio::select! {
             changed = members.changed() => match changed {
                 Ok(()) => false,
-                // The node ends.
+                // The node is shutting down.
                 Err(_) => std::future::pending().await,
             },
             () = tokio::time::sleep_until(whole_at) => true,
@@ -182,7 +181,7 @@ async fn walk<'a>(accounts: &Accounts, to: impl Fn(&AccountId) -> Vec<&'a NodeNa
     }
 }
 
-/// Without waiting; what does not arrive costs a hash.
+/// Best effort: a lost tag costs one hash.
 fn send<'a>(
     accounts: &Accounts,
     tagged: Vec<(AccountId, Tag)>,

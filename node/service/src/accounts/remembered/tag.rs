@@ -1,20 +1,20 @@
-//! What stands for a verified password: a keyed hash over account, stored form and password.
+//! The tag of a verified password: an HMAC of the account, the stored hash and the password.
 //!
-//! All nodes have the key, so that one can ask another. Whoever changes a password changes the stored form, and with it the
-//! tag: what was remembered before is never asked for again.
+//! All nodes share the key, so they can query each other. A password change alters the stored hash and thus the tag, so
+//! old cache entries never match again.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use tim_core::id::AccountId;
 use tim_peer::passwords::{TAG_BYTES, TagBytes};
 
-/// Bytes by which a tag is found; the others are compared in constant time.
+/// Length of the prefix that is used for lookups. The whole tag is then compared in constant time.
 const NAME_BYTES: usize = TAG_BYTES / 2;
 
-/// The part by which a tag is found.
+/// A tag's lookup key.
 pub(super) type TagName = [u8; NAME_BYTES];
 
-/// A tag. Not `PartialEq`: the time of a comparison must not tell how much of it was right.
+/// Not `PartialEq`, because a comparison's duration must not reveal how much of a tag matched.
 #[derive(Clone, Copy)]
 pub(crate) struct Tag(TagBytes);
 
@@ -36,12 +36,10 @@ impl Tag {
         Self(tag)
     }
 
-    /// As it came from another node.
     pub(super) fn from_bytes(bytes: TagBytes) -> Self {
         Self(bytes)
     }
 
-    /// As it goes to another node.
     pub(super) fn bytes(&self) -> TagBytes {
         self.0
     }
@@ -52,7 +50,7 @@ impl Tag {
         name
     }
 
-    /// Whether it is another one, in constant time.
+    /// Compares in constant time.
     pub(super) fn is(&self, other: &Self) -> bool {
         verify_slices_are_equal(&self.0, &other.0).is_ok()
     }
@@ -71,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_counts() {
+    fn every_input_changes_the_tag() {
         let one = tag(1, "alice", "$stored$1", "secret");
         assert!(one.is(&tag(1, "alice", "$stored$1", "secret")), "on any node");
         for (what, other) in [
@@ -87,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_it_is_printed() {
+    fn debug_output_hides_the_tag() {
         assert_eq!(format!("{:?}", tag(1, "alice", "$stored$1", "secret")), "Tag");
     }
 }

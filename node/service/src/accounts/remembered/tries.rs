@@ -1,7 +1,7 @@
-//! Passwords tried on accounts that are remembered, by addresses that have guessed too often.
+//! Limits password attempts against the cache from addresses that have reached their limit of failed logins.
 //!
-//! Whoever is remembered gets in from such an address all the same, since many clients may have one. But what is remembered is
-//! compared in no time: without a limit of its own a password could be guessed that way a thousand times faster than by hashes.
+//! A cached password is still accepted from such an address, because many clients may share it. But a cache check is
+//! almost free, so without a limit per account it would allow guessing a thousand times faster than hashing does.
 
 use moka::sync::Cache;
 use parking_lot::Mutex;
@@ -11,12 +11,12 @@ use tim_core::id::AccountId;
 use tim_core::rate::{Meter, Rate};
 use tim_core::time::Moment;
 
-/// Tries per minute and account: more than one person's devices need.
+/// Attempts per minute and account: more than one user's devices need.
 const PER_MINUTE: u32 = 10;
-/// After this time a meter is full again.
+/// An idle meter has refilled after this time.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// How often each account was tried lately.
+/// The rate of attempts per account.
 #[derive(Debug)]
 pub(super) struct Tries {
     rate: Option<Rate>,
@@ -24,7 +24,7 @@ pub(super) struct Tries {
 }
 
 impl Tries {
-    /// So many accounts are remembered at most.
+    /// Tracks at most `accounts_max` accounts.
     pub(super) fn new(accounts_max: u64) -> Self {
         Self {
             rate: Rate::per_minute(PER_MINUTE),
@@ -35,7 +35,7 @@ impl Tries {
         }
     }
 
-    /// Whether an account may be tried once more; that counts as a try.
+    /// Counts an attempt, and returns whether it is within the limit.
     pub(super) fn take(&self, account: &AccountId, now: Moment) -> bool {
         let Some(rate) = &self.rate else { return true };
         let meter = self.meters.get_with_by_ref(account, Arc::default);
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_is_tried_a_few_times_a_minute_whoever_else_is() {
+    fn attempts_are_limited_per_account() {
         let tries = Tries::new(10);
         let (anna, otto) = (AccountId::new("anna").unwrap(), AccountId::new("otto").unwrap());
         let begun = Moment(1_000_000);

@@ -1,5 +1,7 @@
-//! The alignment of a room: who is in it and who should be are compared, and its home is asked for what differs, each
-//! change judged there as all others are. So nodes that align a room at once change each thing once.
+//! Synchronises a room's members with the external user database.
+//!
+//! Each difference is submitted to the room's home and validated like any other change, so concurrent synchronisations
+//! apply it only once.
 
 use super::directory::Directory;
 use crate::error::Error;
@@ -19,11 +21,11 @@ use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::structs::operation;
 use tim_wire::{Tid, TimMessage};
 
-/// Changes of one room that are under way at once, and lists of conversations that are written together: enough for a group
-/// commit, and no more than one caller's share.
+/// Concurrent changes per room, and conversation lists per write: enough for a group commit, and no more than one
+/// caller's share.
 const AT_ONCE: usize = 64;
 
-/// Who has to come, and who to go.
+/// The members to add and to remove.
 #[derive(Debug, PartialEq, Eq)]
 struct Difference {
     admit: Vec<AccountId>,
@@ -31,7 +33,7 @@ struct Difference {
 }
 
 impl Difference {
-    /// Of two lists, each in order.
+    /// Both lists must be sorted.
     fn between(present: &[AccountId], wanted: &[AccountId]) -> Self {
         let missing = |these: &[AccountId], among: &[AccountId]| {
             let missing = these.iter().filter(|one| among.binary_search(one).is_err());
@@ -44,7 +46,8 @@ impl Difference {
     }
 }
 
-/// Brings a room into line; whether there is one. One that nobody is in any more is left as it is, and nobody uses it.
+/// Synchronises a room, and returns whether it exists. A room without external members counts as missing, and its
+/// stored members are left unchanged.
 pub(super) async fn align(runtime: &Runtime, directory: &Directory, room: &RoomId) -> Result<bool, Error> {
     let mut span = Span::root(&names::ROOM_ALIGN, Kind::Internal);
     let aligned = align_within(runtime, directory, room, &mut span).await;
@@ -93,7 +96,8 @@ fn count(span: &mut Span, name: &'static Attribute, accounts: &[AccountId]) {
     span.set(attribute(name, number));
 }
 
-/// The lists of conversations are supersets, so they name the room first. Who is being deleted comes into no room.
+/// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns the
+/// accounts without those that are being deleted.
 async fn listed(runtime: &Runtime, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<AccountId>, Error> {
     let listed = ListedConversation {
         conversation: placement::room_conversation(room),
@@ -126,7 +130,7 @@ async fn submit(runtime: &Runtime, submission: Submission) -> Result<(), Error> 
     match runtime.engine.tell(submission).await {
         Some(
             Outcome::Stored { .. }
-            // Another node was faster.
+            // Another node made the change first.
             | Outcome::Refused(
                 conversation::Refusal::AlreadyMember | conversation::Refusal::NothingPending,
             ),
@@ -141,7 +145,7 @@ async fn submit(runtime: &Runtime, submission: Submission) -> Result<(), Error> 
     }
 }
 
-/// A mirror in which nobody is yet.
+/// Returns the submission that creates an empty mirror room.
 fn creation(room: &RoomId) -> Submission {
     let made = RoomCreation {
         id: room.clone(),
@@ -152,7 +156,7 @@ fn creation(room: &RoomId) -> Submission {
     of_system(room, RoomOperation::Create, AccountId::system(), sealed)
 }
 
-/// Somebody comes or goes, and is told so by nobody in particular.
+/// Returns the submission that adds or removes a member, with a notice from the system.
 fn change(room: &RoomId, operation: RoomOperation, account: AccountId) -> Submission {
     let mut notice = TimMessage::direct(account.as_str(), operation::BUSINESS);
     notice.room_tid = Some(Tid::of(room.as_str()));
@@ -189,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_differs_comes_or_goes() {
+    fn difference_lists_members_to_add_and_remove() {
         let accounts = |names: &[&str]| -> Vec<AccountId> {
             names.iter().map(|name| AccountId::new(name).unwrap()).collect()
         };

@@ -1,8 +1,8 @@
-//! Users in a database of the operator's, asked by statements of the operator's.
+//! The external user database, which is queried with configured SQL statements.
 //!
-//! As many statements as `requests_max` run or wait at once. After a failure nothing is asked for a moment, so that a database
-//! that is down is not asked by everybody; meanwhile whoever needs an answer is told to come back.
-//! An unusable row or parameter is not such a failure, and affects only its own request.
+//! At most `requests_max` statements run or wait at once. After a failure, requests fail fast with a temporary error
+//! for `rest_millis`, which protects a database that is down. An unusable row or parameter is not such a failure, and
+//! affects only its own request.
 
 use super::Found;
 use super::lists::TooLarge;
@@ -28,14 +28,14 @@ pub(super) const ROSTER: &str = "accounts.database.roster";
 pub(super) const ROOMS: &str = "accounts.database.rooms";
 pub(super) const ROOM_MEMBERS: &str = "accounts.database.room_members";
 
-/// A statement, under the key by which the operator knows it.
+/// A statement's configuration key and its text.
 pub(super) type Statement<'a> = (&'static str, &'a str);
 
-/// The database and what is asked of it.
+/// The client of the external user database.
 #[derive(Debug)]
 pub struct Directory {
     pub(super) config: UserDatabase,
-    /// The DSN as it was read last, and its pool.
+    /// The most recently read DSN, and its pool.
     open: Mutex<Option<(String, Foreign)>>,
     places: Semaphore,
     rests_until: Mutex<Option<Instant>>,
@@ -50,7 +50,7 @@ type Column = (&'static str, Reads);
 const ACCOUNT_ID: Column = ("the account ID", Reads::Id);
 const NUMBER: Column = ("a number", Reads::Number);
 
-/// A statement, and what is read of its answers.
+/// A statement, and the columns that it must return.
 struct Expected<'a> {
     key: &'static str,
     text: &'a str,
@@ -77,7 +77,7 @@ impl Directory {
         }
     }
 
-    /// Whether relations are said elsewhere.
+    /// Returns whether the external database defines friendships or who may message whom.
     pub(super) fn has_relations(&self) -> bool {
         self.judges_messages() || !self.config.roster.is_empty()
     }
@@ -200,18 +200,18 @@ impl Directory {
         }
     }
 
-    /// Whether the first row holds a number above 0.
+    /// Returns whether the first row holds a positive number.
     async fn says_yes(&self, statement: Statement<'_>, parameters: &[&str]) -> Result<bool, Error> {
         let rows = self.ask(statement, parameters, 1).await?.unwrap_or_default();
         let first = rows.first().and_then(|row| row.first());
         Ok(first.is_some_and(ForeignValue::is_positive))
     }
 
-    /// Whether the statements are taken by the database and give the columns that are read. One that does not answer now says
-    /// nothing about them.
+    /// Checks that the database accepts each statement and returns the expected columns. An unreachable database
+    /// passes.
     ///
     /// # Errors
-    /// The statement that will never be of use, what it lacks, and what to do.
+    /// The report names the unusable statement, its fault and the remedy.
     pub(super) async fn check(&self) -> Result<(), Report> {
         let pool = match self.pool() {
             Ok(pool) => pool,
@@ -257,7 +257,7 @@ impl Directory {
         Ok(())
     }
 
-    /// The statements that are set, and what is read of their answers.
+    /// Returns the configured statements.
     fn statements(&self) -> Vec<Expected<'_>> {
         let config = &self.config;
         let login: &[Column] = match config.login.matches('?').count() {
@@ -314,7 +314,7 @@ impl Directory {
         }
     }
 
-    /// The pool for the DSN as the file says it now; after a success the file is not read again.
+    /// Returns the connection pool. The DSN file is read at first use and after each failure.
     fn pool(&self) -> Result<Foreign, String> {
         let mut open = self.open.lock();
         let failed_before = self.rests_until.lock().is_some();
@@ -333,7 +333,7 @@ impl Directory {
         let pool = Foreign::open(&dsn, config.connections_max, timeout, config.rows_max as usize);
         let pool = pool.map_err(|error| error.to_string())?;
         if let Some((_, old)) = open.replace((dsn, pool.clone())) {
-            // What still runs on it ends first.
+            // Closing waits for the running statements.
             tokio::spawn(async move { old.close().await });
         }
         Ok(pool)

@@ -1,5 +1,5 @@
-//! Lists that the database gives: friends, rooms, members of rooms. All of a list or nothing of it: who is missing in a part
-//! would be taken for somebody who does not belong to it.
+//! Reads friends, rooms and room members from the external user database. A list is never truncated, because an omitted
+//! account would be treated as removed.
 
 use super::directory::{Directory, ROOM_MEMBERS, ROOMS, ROSTER, Statement};
 use crate::error::Error;
@@ -11,10 +11,10 @@ use tim_node_runtime::board::{Effect, Place};
 use tim_store::ForeignValue;
 use tokio::time::Instant;
 
-/// An answer that was too large is shown for so long after it was last met, unless the same question has a good one before.
+/// An oversized result stays in the node's status for this long, unless the same query succeeds earlier.
 const SHOWN: Duration = Duration::from_secs(600);
 
-/// The question whose answer was too large last.
+/// The last query whose result was too large.
 #[derive(Debug)]
 pub(super) struct TooLarge {
     key: &'static str,
@@ -31,7 +31,7 @@ impl Directory {
         Some(asked.await.map(|ids| sorted(ids, |id| AccountId::new(id).ok())))
     }
 
-    /// The rooms of an account.
+    /// Returns an account's rooms.
     pub(super) async fn rooms(&self, runtime: &Runtime, account: &AccountId) -> Result<Vec<RoomId>, Error> {
         let asked = self.list((ROOMS, &self.config.rooms), account.as_str());
         let ids = asked.await?;
@@ -41,7 +41,7 @@ impl Directory {
         }))
     }
 
-    /// The members of a room; nobody: there is no such room.
+    /// Returns a room's members. An empty list means that the room does not exist.
     pub(super) async fn room_members(
         &self,
         runtime: &Runtime,
@@ -87,7 +87,7 @@ impl Directory {
         self.is_too_large((key, about), observed, remedy)
     }
 
-    /// That concerns who has asked alone: the database is well, and asked on. Whom it is about is not told.
+    /// Reports an oversized result, without naming its account or room. Only this request fails, and no backoff starts.
     fn is_too_large(&self, (key, about): (&'static str, &str), observed: String, remedy: &str) -> Error {
         *self.too_large.lock() = Some(TooLarge {
             key,
@@ -100,7 +100,8 @@ impl Directory {
         refusal
     }
 
-    /// An answer can be taken. That of [`ROOM_MEMBERS`] says so itself: it may have too many members all the same.
+    /// Clears the report for a query that has succeeded. [`Self::room_members`] does so itself, after checking the
+    /// member limit.
     pub(super) fn answered(&self, (key, parameters): (&'static str, &[&str])) {
         if key != ROOM_MEMBERS {
             self.fits((key, parameters.first().copied().unwrap_or_default()));
@@ -117,7 +118,7 @@ impl Directory {
     }
 }
 
-/// Each once, in order, without what cannot be an id.
+/// Returns the valid IDs, sorted and without duplicates.
 fn sorted<T: Ord>(ids: Vec<String>, id: impl Fn(String) -> Option<T>) -> Vec<T> {
     let mut ids: Vec<T> = ids.into_iter().filter_map(id).collect();
     ids.sort();

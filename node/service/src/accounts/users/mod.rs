@@ -1,9 +1,11 @@
-//! Whose the users are, where they are not the cluster's own: anybody, or those of a database of the operator's.
+//! The source of users: the cluster's own accounts, any name, or an external user database.
 //!
-//! Their accounts have rows here all the same, without a password, from their first login on, or from when a backend gives them
-//! a profile: that, deletion and everything else work as for others. Who may write to whom may be said by them; then a message is
-//! vouched for by its session's node, as one within a room is, and their answer is remembered for a short named time. Who is in
-//! which room may be said by them as well, see [`rooms`].
+//! An external user gets a local row without a password at its first login, or when a backend sets its profile.
+//! Profiles, deletion and all other features then work as for local accounts.
+//!
+//! The source may also decide who may message whom. The sender's node then pre-authorises each message, as it does for
+//! one within a room, and caches the decision briefly. An external database may define room membership too; see
+//! [`rooms`].
 
 mod alignment;
 mod directory;
@@ -28,23 +30,23 @@ use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::{Account, Created};
 use tim_wire::TimAuth;
 
-/// Pairs of accounts about whom an answer is remembered.
+/// Maximum pairs of accounts with a cached decision.
 const PERMISSIONS_MAX: u64 = 100_000;
-/// How long it is remembered that anybody may write to somebody. Who is blocked meanwhile is refused by the conversation's home.
+/// Lifetime of a cached decision when friendship is not required. The conversation's home enforces a newer block.
 const ANYONE_KEPT: Duration = Duration::from_secs(10);
 
-/// Where users come from.
+/// The source of users.
 #[derive(Debug)]
 pub enum Users {
-    /// They are the cluster's own; where they need not be friends to write to each other, what is remembered of that.
+    /// The cluster's own accounts. The cache is present if non-friends may message each other.
     Own(Option<Permissions>),
-    /// Whoever comes.
+    /// Any name may log in without a password.
     Anyone(Permissions),
-    /// Those of a database.
+    /// An external user database.
     Database(Box<Directory>, Permissions, KnownRooms),
 }
 
-/// Who may write to whom, as it was a moment ago; what was refused is remembered as well.
+/// Cached decisions on who may message whom, including refusals.
 #[derive(Debug)]
 pub struct Permissions(ExpiringCache<(AccountId, AccountId), Option<Error>>);
 
@@ -54,13 +56,12 @@ impl Permissions {
     }
 }
 
-/// What a login was found to be.
+/// The result of looking up a login.
 pub(super) enum Found {
-    /// This account's.
+    /// The login is authenticated.
     Account(AccountId),
-    /// This account's, if the password fits the stored form.
+    /// The password must still be verified against this hash.
     Stored(AccountId, String),
-    /// Nobody's.
     Nobody,
 }
 
@@ -87,10 +88,7 @@ impl Users {
         }
     }
 
-    /// Whether the users of another system can be asked as the configuration says.
-    ///
-    /// # Errors
-    /// A statement that is of no use.
+    /// Checks the configured statements of an external user database. Fails if one is unusable.
     #[crate::boxed]
     pub async fn check(&self) -> Result<(), Report> {
         match self {
@@ -99,17 +97,17 @@ impl Users {
         }
     }
 
-    /// Whether accounts are known elsewhere than in our databases.
+    /// Returns whether users are defined outside the cluster's databases.
     pub fn are_elsewhere(&self) -> bool {
         !matches!(self, Self::Own(_))
     }
 
-    /// Whether the id of an account follows from the name that it logs in with.
+    /// Returns whether an account's ID derives from its login name.
     pub(super) fn have_ids_of_their_names(&self) -> bool {
         !matches!(self, Self::Database(..))
     }
 
-    /// Why nobody can register or change a password here; nothing where that is the cluster's own business.
+    /// Fails unless the cluster manages registrations and passwords itself.
     pub fn refuse_changes(&self) -> Result<(), Error> {
         match self {
             Self::Own(_) => Ok(()),
@@ -118,7 +116,7 @@ impl Users {
         }
     }
 
-    /// Why nobody can make or end friendships here.
+    /// Fails if the external user database defines relationships.
     pub fn refuse_friends(&self) -> Result<(), Error> {
         match self {
             Self::Database(directory, ..) if directory.has_relations() => Err(Error::ManagedExternally),
@@ -126,7 +124,7 @@ impl Users {
         }
     }
 
-    /// The friends of an account, where they are elsewhere.
+    /// Returns an account's friends if the external user database defines them.
     #[crate::boxed]
     pub async fn roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
         match self {
@@ -135,7 +133,7 @@ impl Users {
         }
     }
 
-    /// Whether somebody else than the conversation's home says who may write to whom.
+    /// Returns whether the user source, instead of friendship, decides who may message whom.
     pub fn judge_messages(&self) -> bool {
         match self {
             Self::Own(permissions) => permissions.is_some(),
@@ -144,7 +142,7 @@ impl Users {
         }
     }
 
-    /// Whether an account may write to another, as it was a moment ago; nothing where that has to be asked.
+    /// Returns the cached decision on whether `from` may message `to`, if there is one.
     pub fn remembered(&self, from: &AccountId, to: &AccountId) -> Option<Result<(), Error>> {
         let permissions = match self {
             Self::Own(None) => return None,
@@ -163,7 +161,7 @@ impl Users {
         }
     }
 
-    /// Whether there is such an account, as far as they say.
+    /// Returns whether the user source has the account.
     pub(super) async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
         match self {
             Self::Own(_) | Self::Anyone(_) => Ok(true),
@@ -171,7 +169,7 @@ impl Users {
         }
     }
 
-    /// Whose a login is; nothing where the cluster's own accounts say that.
+    /// Looks up a login in the user source. Returns `None` for the cluster's own accounts.
     pub(super) async fn find(&self, accounts: &Accounts, auth: &TimAuth) -> Option<Result<Found, Error>> {
         let name = auth.name.as_deref().unwrap_or_default();
         match self {
@@ -202,7 +200,7 @@ pub(super) fn without_password(id: &AccountId) -> Account {
     }
 }
 
-/// Anybody may write to whoever exists and has not blocked them.
+/// Fails unless `to` exists and has not blocked `from`.
 async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> Result<(), Error> {
     accounts.require(to).await?;
     let conversation = placement::direct_conversation(from, to);
@@ -215,7 +213,7 @@ async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> R
 }
 
 impl Accounts {
-    /// Whether an account may write to another. If so, both lists of conversations name their chat, durably.
+    /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation lists.
     pub async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         if let Some(known) = self.users.remembered(from, to) {
             return known;
@@ -233,7 +231,7 @@ impl Accounts {
             Ok(()) => list_both(&self.runtime.databases, from, to).await,
             refused => refused,
         };
-        // That nobody has answered is not an answer.
+        // Temporary errors are not cached.
         let is_answer = |error: &Error| !error.is_temporary();
         if answer.as_ref().err().is_none_or(is_answer) {
             let key = (from.clone(), to.clone());
@@ -277,20 +275,20 @@ impl Accounts {
         self.users.refuse_room_changes()
     }
 
-    /// Whether another system has such an account, also one that has never been here.
+    /// Returns whether an external user source has the account, even if it has never logged in.
     #[crate::boxed]
     pub async fn is_elsewhere(&self, account: &AccountId) -> Result<bool, Error> {
         let may_exist = self.users.are_elsewhere() && self.runtime.ids.is_valid(account.as_str());
         Ok(may_exist && self.exists(account).await?)
     }
 
-    /// Gives an account of another system its row before its first login; whether it has one.
+    /// Creates an external user's row before its first login. Returns whether it has one.
     #[crate::boxed]
     pub async fn introduce(&self, account: &AccountId) -> Result<bool, Error> {
         Ok(self.is_elsewhere(account).await? && self.ensure(account).await?)
     }
 
-    /// The row of an account whose password is not known here; whether it may be used: one that was deleted may not.
+    /// Creates a row without a password unless one exists. Returns `false` for a deleted account.
     pub(super) async fn ensure(&self, account: &AccountId) -> Result<bool, Error> {
         self.ensure_named(&account.clone().into()).await
     }
@@ -307,7 +305,7 @@ impl Accounts {
         };
         match self.create_account(&row).await? {
             Created::New => Ok(true),
-            // Somebody else was first, or it has been deleted.
+            // Another request created it first, or it has been deleted.
             Created::Exists => self.there(account).await,
         }
     }

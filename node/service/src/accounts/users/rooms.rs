@@ -1,7 +1,7 @@
-//! Rooms whose members a database of the operator's says: ours are mirrors of them, brought into line before they are used.
+//! Rooms whose members the external user database defines. The local rooms mirror them and are synchronised before use.
 //!
-//! One alignment per room at a time on a node. Its outcome counts for `remembered_millis` from the moment at which the
-//! database was asked.
+//! A node runs one synchronisation per room at a time. Its result is valid for `remembered_millis` from the start of
+//! the query.
 
 use super::{Users, alignment};
 use crate::accounts::users::directory::Directory;
@@ -14,14 +14,14 @@ use tim_node_runtime::Runtime;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// Rooms about which something is remembered.
+/// Maximum cached rooms.
 const ROOMS_MAX: u64 = 100_000;
-/// What was not used for so long is forgotten.
+/// A room is evicted after this idle time.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(900);
-/// How long a use of a room may wait for its members. What is done by then stays done: the next use goes on from there.
+/// How long a request waits for a synchronisation. Progress is kept, and the next request continues it.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// What is known of rooms, each behind the lock of its alignment.
+/// The result of each room's last synchronisation, behind the lock that serialises them.
 #[derive(Debug)]
 pub struct KnownRooms {
     rooms: Cache<RoomId, Arc<Mutex<Option<Known>>>>,
@@ -68,7 +68,7 @@ impl KnownRooms {
 }
 
 impl Users {
-    /// Why nobody can make, change or end rooms here, or take part in them otherwise than is said elsewhere.
+    /// Fails if the external user database defines rooms and their members.
     pub fn refuse_room_changes(&self) -> Result<(), Error> {
         match self {
             Self::Database(directory, ..) if directory.has_rooms() => Err(Error::ManagedExternally),
@@ -76,7 +76,7 @@ impl Users {
         }
     }
 
-    /// The rooms of an account, where they are said elsewhere.
+    /// Returns an account's rooms if the external user database defines them.
     pub async fn rooms_of(
         &self,
         runtime: &Runtime,
@@ -90,8 +90,8 @@ impl Users {
         }
     }
 
-    /// Whether a room can be used as it is: yes, or there is no such room; nothing where that has to be asked. Where rooms
-    /// are the cluster's own their homes know all about them.
+    /// Returns whether a room exists, or `None` if it must be synchronised first. Without external rooms it returns
+    /// `true`, and the room's home decides.
     pub fn knows_room(&self, room: &RoomId) -> Option<bool> {
         match self {
             Self::Database(directory, _, rooms) if directory.has_rooms() => rooms.get(room),
@@ -99,7 +99,7 @@ impl Users {
         }
     }
 
-    /// Gives a room the members that it has elsewhere, unless that was done a moment ago; whether there is such a room.
+    /// Synchronises a room's members unless the last result is still valid. Returns whether the room exists.
     pub async fn align_room(&self, runtime: &Runtime, room: &RoomId) -> Result<bool, Error> {
         let (directory, rooms) = match self {
             Self::Database(directory, _, rooms) if directory.has_rooms() => (directory, rooms),

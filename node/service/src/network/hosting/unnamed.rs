@@ -15,7 +15,8 @@ use tim_proto::federation::v1::{CompareRequest, Comparison};
 use tim_store::hosting_task::Work;
 use tim_store::{Host, HostingState};
 
-/// How long a first contact waits for the contact's hosts. It proceeds without their answer, and then stays owed to them.
+/// How long a first contact waits for the contact's hosts. It then proceeds without their response, and its event stays
+/// queued for them.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A request checks this often, and this many times, whether the copy has finished.
 const COPY_POLL: Duration = Duration::from_millis(100);
