@@ -1,4 +1,4 @@
-//! `TimCluster`: the desired shape of one cluster, and what is known of it.
+//! `TimCluster`: the spec and status of one cluster.
 
 mod attachments;
 mod backup;
@@ -44,15 +44,15 @@ pub use storage_key::{StorageKeyPhase, StorageKeyStatus};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-/// Most databases of one cluster.
+/// Maximum number of databases in a cluster.
 pub const DATABASES_MAX: usize = 16;
-/// Most ranges that `partitioning.layout` may name.
+/// Maximum number of ranges in `partitioning.layout`.
 pub const LAYOUT_RANGES_MAX: usize = 64;
-/// Most nodes of one cluster.
+/// Maximum number of nodes in a cluster.
 pub const REPLICAS_MAX: i32 = 1000;
 
-// Numbers get into messages by `format`: an API server takes the length of `string(number)` for unlimited, and refuses the
-// whole definition for what joining it may cost.
+// Rule messages insert numbers with `format`. The API server treats the length of `string(number)` as unbounded, and
+// would reject the CRD for the estimated cost of concatenating it.
 /// A cluster of chat nodes, defined by its replica count, image and databases.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[kube(
@@ -255,7 +255,7 @@ fn one() -> i32 {
 }
 
 impl TimCluster {
-    /// The identity of the cluster: `spec.clusterId`, or `NAMESPACE.NAME`.
+    /// Returns `spec.clusterId`, or else `NAMESPACE.NAME`.
     pub fn cluster_id(&self) -> String {
         let namespace = self.metadata.namespace.as_deref().unwrap_or("default");
         let name = self.metadata.name.as_deref().unwrap_or_default();
@@ -267,7 +267,7 @@ impl TimCluster {
 }
 
 impl TimClusterSpec {
-    /// The Secrets with certificates that others have issued, by the listener that shows them.
+    /// Returns each listener that has a `certificateSecretRef`, with the Secret's name.
     pub fn certificate_secrets(&self) -> impl Iterator<Item = (ListenerName, &str)> {
         self.listeners.iter().filter_map(|listener| {
             let reference = listener.certificate_secret_ref.as_ref()?;
@@ -284,7 +284,7 @@ impl TimClusterSpec {
         }
     }
 
-    /// The listener of that name, or its default where the list leaves it out.
+    /// Returns the named listener, or its default if the spec omits it.
     pub fn listener(&self, name: ListenerName) -> Listener {
         self.listeners
             .iter()

@@ -1,8 +1,9 @@
-//! What users write: files of several YAML documents, checked as an API server would, with file, line and nearest name.
+//! Parses multi-document YAML manifests and validates them as an API server would. Errors name the file and line, and
+//! suggest the closest field name.
 //!
-//! [`read`] takes a text and gives the objects in it, defaults filled in, or every problem found. Kinds other than
-//! TimCluster, TimRepartition and Secret are skipped and named, since the same file is often applied to Kubernetes too.
-//! [`Origin::check_change`] judges a changed object against the one before it, as an update of the API server does.
+//! [`read`] returns the objects with their defaults, or every problem found. Kinds other than TimCluster,
+//! TimRepartition and Secret are skipped and listed, since the same file is often applied to Kubernetes too.
+//! [`Origin::check_change`] validates an update against the previous object.
 
 mod node;
 mod problem;
@@ -24,10 +25,10 @@ pub use secret::Secret;
 use crate::{API_VERSION, GROUP, TimCluster, TimRepartition, yaml};
 use node::{Content, Node};
 
-/// Largest text that is read, in bytes; Kubernetes itself takes objects up to 1.5 MiB.
+/// Maximum size of a manifest file, in bytes. Kubernetes accepts objects of up to 1.5 MiB.
 pub const TEXT_BYTES_MAX: usize = 4 << 20;
 
-/// An object of a file.
+/// An object parsed from a manifest.
 #[derive(Debug, Clone)]
 pub enum Object {
     /// A cluster, with defaults.
@@ -38,39 +39,39 @@ pub enum Object {
     Secret(Secret),
 }
 
-/// An object and where it was written.
+/// An object and its source location.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// The object.
+    /// The parsed object.
     pub object: Object,
-    /// File and lines.
+    /// The file and line of each field.
     pub origin: Origin,
 }
 
-/// A document of a kind that is none of ours.
+/// A document of an unsupported kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Skipped {
-    /// Its kind.
+    /// The document's `kind`.
     pub kind: String,
-    /// Its name.
+    /// The document's `metadata.name`.
     pub name: String,
-    /// Where it begins.
+    /// The document's first line.
     pub line: u64,
 }
 
-/// What a file holds.
+/// The parsed content of a manifest file.
 #[derive(Debug, Clone, Default)]
 pub struct Documents {
     /// The objects, in the order of the file.
     pub objects: Vec<Document>,
-    /// What was left out.
+    /// Documents of unsupported kinds.
     pub skipped: Vec<Skipped>,
 }
 
-/// Reads a text of YAML documents; `file` is only named in messages.
+/// Parses and validates YAML documents. `file` is used only in messages.
 ///
 /// # Errors
-/// Every problem found, in the order of the file. Nothing was changed.
+/// Returns every problem found, in file order.
 pub fn read(file: &str, text: &str) -> Result<Documents, Problems> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Problem::new(
@@ -187,10 +188,10 @@ fn schema_of(kind: &str, origin: &Origin) -> Result<Value, Problem> {
 }
 
 impl Origin {
-    /// Judges `new` as the update of `old`: the rules on fields that cannot change.
+    /// Validates `new` as an update of `old`, including the rules on immutable fields.
     ///
     /// # Errors
-    /// Every rule broken. Nothing was changed.
+    /// Returns every violated rule.
     pub fn check_change<T: Resource<DynamicType = ()> + Serialize>(
         &self,
         old: &T,

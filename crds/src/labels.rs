@@ -1,22 +1,22 @@
-//! Labels, annotations and names that more than one part has to spell alike.
+//! Labels, annotations and names shared by the operator and the CLI.
 
-/// Recommended label: what kind of thing an object belongs to; always [`NAME`].
+/// Recommended label for the application name; always [`NAME`].
 pub const LABEL_NAME: &str = "app.kubernetes.io/name";
 /// Value of [`LABEL_NAME`] on everything that belongs to a TimCluster.
 pub const NAME: &str = "tim";
 /// Recommended label: the name of the TimCluster.
 pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
-/// Recommended label: who writes the object.
+/// Recommended label: the tool that manages the object.
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Value of [`LABEL_MANAGED_BY`], and the field manager of owned objects.
 pub const MANAGER: &str = "tim-operator";
 /// Field manager of status writes.
 pub const STATUS_MANAGER: &str = "tim-operator-status";
-/// Field manager of `tim` where it acts as a user.
+/// Field manager of the `tim` CLI.
 pub const USER_MANAGER: &str = "tim";
-/// Recommended label: the part an object plays.
+/// Recommended label: the object's role in the cluster.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
-/// Label on pods that carries the revision (image and configuration) they were made for.
+/// Label on pods: the revision (image and configuration) that they were created with.
 pub const LABEL_REVISION: &str = "timcluster.io/revision";
 /// Label on the TimRepartitions that the operator creates in Declarative mode: the number of the step.
 pub const LABEL_LAYOUT_STEP: &str = "timcluster.io/layout-step";
@@ -31,11 +31,11 @@ pub const ANNOTATION_DEFAULT_IMAGE: &str = "timcluster.io/default-image";
 pub const ANNOTATION_COMMON_KEYS: &str = "timcluster.io/common-metadata";
 /// On pods: the zone of the pod's Kubernetes node, or `-` if it has none.
 pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
-/// Of the user: `"true"` stops all writes of the operator but the status.
+/// Set by the user: `"true"` stops all of the operator's writes except to the status.
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
-/// Of the user: a changed value is a rolling restart.
+/// Set by the user: changing the value triggers a rolling restart.
 pub const ANNOTATION_RESTART: &str = "timcluster.io/restart";
-/// Of the user: a revision whose rolling update continues whatever its canary shows.
+/// Set by the user: a revision whose rolling update continues regardless of its canary.
 pub const ANNOTATION_PROMOTE: &str = "timcluster.io/promote";
 /// Set by `tim replace` or the user: `NODE/UID` or `NODE/UID/force`, with the UID of the node's volume claim.
 pub const ANNOTATION_REPLACE: &str = "timcluster.io/replace";

@@ -1,8 +1,8 @@
-//! The resources of `timcluster.io`, as Rust types, as committed YAML and as a checker of what users write.
+//! The custom resources of `timcluster.io`: Rust types, generated CRDs and offline validation.
 //!
-//! Three things come from one source, so that they cannot differ: the types that operator and command line work with,
-//! the CustomResourceDefinitions that an API server enforces ([`yaml`]), and the checks that `tim up` makes of a file
-//! without any API server ([`document`]): the same schema, the same defaults, the same rules, the same messages.
+//! The types are the single source of the CustomResourceDefinitions that an API server enforces ([`yaml`]) and of the
+//! validation that `tim up` runs without one ([`document`]). Both therefore use the same schema, defaults, rules and
+//! messages.
 
 #[allow(
     unreachable_pub,
@@ -34,17 +34,17 @@ pub use repartition::{TimRepartition, TimRepartitionSpec, TimRepartitionStatus};
 /// The API group of all resources.
 pub const GROUP: &str = "timcluster.io";
 
-/// The one version served and stored.
+/// The only served and stored version.
 pub const VERSION: &str = "v1alpha1";
 
-/// What `apiVersion` says in a document.
+/// The `apiVersion` of all resources.
 pub const API_VERSION: &str = "timcluster.io/v1alpha1";
 
-/// Longest name of a resource: names of pods, Services and Secrets derive from it and end at 63 characters.
+/// Maximum length of a resource name. Pod, Service and Secret names derive from it and are limited to 63 characters.
 pub const NAME_LENGTH_MAX: usize = 40;
 
 /// Number of slots; ranges lie in `0 ..= SLOT_COUNT - 1`.
 pub const SLOT_COUNT: u32 = 1 << 20;
 
-/// Seconds that a pod needs besides its drain: the stop of the process, and some air.
+/// Seconds of grace period that a pod needs beyond its drain, for process shutdown and a margin.
 pub const GRACE_BEYOND_DRAIN_SECONDS: i64 = 30;

@@ -1,4 +1,4 @@
-//! `TimRepartition`: one movement of data between databases, and how far it is.
+//! `TimRepartition`: one data migration between databases, and its progress.
 
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -316,7 +316,7 @@ pub enum RepartitionPhase {
 }
 
 impl RepartitionPhase {
-    /// Whether nothing will change any more.
+    /// Returns whether the phase is terminal.
     pub fn is_final(self) -> bool {
         matches!(
             self,
@@ -324,7 +324,7 @@ impl RepartitionPhase {
         )
     }
 
-    /// The word shown to users.
+    /// Returns the name shown to users.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pending => "Pending",

@@ -1,16 +1,16 @@
-//! From the derived schemas to those that are published.
+//! Post-processes the derived schemas for publication.
 //!
-//! Two things are changed. `nullable` goes: an API server then drops a null before it sets defaults, so that null and
-//! absent mean the same in every rule. Formats that Kubernetes does not know go too, since it warns about each of them.
+//! `nullable` is removed, so that the API server prunes nulls before defaulting and every rule treats null as absent.
+//! Formats that Kubernetes does not recognise are removed too, because it warns about each of them.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value};
 
-/// Formats that Kubernetes knows and the resources use.
+/// The formats in these schemas that Kubernetes recognises.
 const KNOWN_FORMATS: [&str; 3] = ["int32", "int64", "date-time"];
 
-/// An object whose keys are not described: it is merged into something of another owner.
+/// Returns the schema of an object with arbitrary keys, which is merged into a pod template or the node configuration.
 pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
@@ -18,7 +18,7 @@ pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
 /// The form of a label or annotation key, for a CEL `matches`.
 const KEY: &str = "^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
 
-/// Labels that Kubernetes accepts and that the operator does not set itself.
+/// Returns the schema of labels that Kubernetes accepts and that the operator does not set itself.
 pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -41,7 +41,7 @@ pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Annotations that Kubernetes accepts and that the operator does not set itself.
+/// Returns the schema of annotations that Kubernetes accepts and that the operator does not set itself.
 pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -54,7 +54,7 @@ pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Quantities by the name of a compute resource.
+/// Returns the schema of a map from compute resource names to quantities.
 pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -70,7 +70,7 @@ pub(crate) fn quantities(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// The resource definition as it is published.
+/// Returns the definition in its published form.
 pub(crate) fn published(
     definition: &CustomResourceDefinition,
 ) -> Result<CustomResourceDefinition, serde_json::Error> {
@@ -81,7 +81,7 @@ pub(crate) fn published(
     serde_json::from_value(value)
 }
 
-/// The OpenAPI schema of a published definition.
+/// Returns the OpenAPI schema of a published definition.
 pub(crate) fn open_api(definition: &CustomResourceDefinition) -> Option<Value> {
     let validation = definition.spec.versions.first()?.schema.as_ref()?;
     serde_json::to_value(validation.open_api_v3_schema.as_ref()?).ok()

@@ -1,31 +1,31 @@
-//! The table of specs that must be refused, for the tests of this crate and for those against a real API server.
+//! Invalid specs, shared by this crate's tests and the tests against a real API server.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::API_VERSION;
 
-/// One bad spec, or one bad change, and the words it is refused with.
+/// An invalid spec or update, and the expected error message.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BadSpec {
-    /// What is bad about it.
+    /// Name of the test case.
     pub name: String,
-    /// Its kind.
+    /// Kind of the object.
     #[serde(default = "cluster")]
     pub kind: String,
     /// Name of the object.
     #[serde(default = "bad")]
     pub metadata_name: String,
-    /// The spec before, where the case is a change.
+    /// The previous spec, if the case is an update.
     pub old: Option<Value>,
-    /// The bad spec.
+    /// The invalid spec.
     pub spec: Value,
-    /// What both checkers say.
+    /// The message expected from both this crate and the API server.
     pub message: Option<String>,
-    /// What this crate says, where that differs.
+    /// The message expected from this crate, if it differs.
     pub local: Option<String>,
-    /// What the API server says, where that differs; part of its message.
+    /// A substring of the API server's message, if it differs.
     pub server: Option<String>,
 }
 
@@ -38,16 +38,16 @@ fn bad() -> String {
 }
 
 impl BadSpec {
-    /// The object with a spec: the bad one, or the one before.
+    /// Returns the object with `spec`, which is the invalid or the previous one.
     pub fn object(&self, spec: &Value) -> Value {
         json!({ "apiVersion": API_VERSION, "kind": self.kind, "metadata": { "name": self.metadata_name }, "spec": spec })
     }
 }
 
-/// All bad specs.
+/// Returns all cases.
 ///
 /// # Errors
-/// The table is not YAML; a test rules this out.
+/// The table is not valid YAML; a test rules this out.
 pub fn bad_specs() -> Result<Vec<BadSpec>, serde_yaml::Error> {
     serde_yaml::from_str(include_str!("../tests/bad-specs.yaml"))
 }

@@ -1,4 +1,4 @@
-//! The resource definitions as an API server takes them, and as they are committed under `crds/yaml`.
+//! Generates the CustomResourceDefinitions that are committed under `crds/yaml`.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{TimBackup, TimCluster, TimRepartition, schema};
 
-/// Why no definition could be made; a fault of the types, found by this crate's tests. Nothing was changed.
+/// Generating a definition failed. This is a bug in the types, which this crate's tests detect.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The derived schema cannot be read back.
@@ -20,13 +20,13 @@ pub enum Error {
 /// A definition and the file it is committed as.
 #[derive(Debug, Clone)]
 pub struct File {
-    /// Name below `crds/yaml`.
+    /// File name in `crds/yaml`.
     pub name: String,
-    /// Its text.
+    /// The YAML text.
     pub text: String,
 }
 
-/// All definitions, as they are published.
+/// Returns all definitions in their published form.
 ///
 /// # Errors
 /// [`Error`], which a test of this crate rules out.
@@ -37,7 +37,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, Error> {
         .collect()
 }
 
-/// All definitions as the files of `crds/yaml`.
+/// Returns the files of `crds/yaml`.
 ///
 /// # Errors
 /// [`Error`], which a test of this crate rules out.
@@ -59,7 +59,7 @@ pub fn all() -> Result<Vec<File>, Error> {
         .collect()
 }
 
-/// The OpenAPI schema of a kind, or nothing where the kind is not one of ours.
+/// Returns the OpenAPI schema of a kind, or `None` for an unknown kind.
 ///
 /// # Errors
 /// [`Error`], which a test of this crate rules out.

@@ -1,4 +1,4 @@
-//! Every bad spec of the table is refused, in the words that the table gives.
+//! Every case in `bad-specs.yaml` is rejected with its expected message.
 
 use tim_crds::{
     TimCluster, TimRepartition,
@@ -38,7 +38,7 @@ fn judge(case: &BadSpec) -> Result<(), String> {
 }
 
 #[test]
-fn every_bad_spec_is_refused_in_these_words() -> anyhow::Result<()> {
+fn every_bad_spec_is_rejected_with_its_message() -> anyhow::Result<()> {
     let mut wrong = Vec::new();
     for case in bad_specs()? {
         let expected = case
@@ -46,7 +46,7 @@ fn every_bad_spec_is_refused_in_these_words() -> anyhow::Result<()> {
             .clone()
             .or_else(|| case.local.clone())
             .unwrap_or_default();
-        // A code in front of the text moves in front of the file.
+        // Local messages put the error code before the file name.
         let (code, text) = match expected.split_once(' ') {
             Some((code, text)) if code.starts_with("TIM-") => (code.to_owned(), text.to_owned()),
             _ => ("TIM-".to_owned(), expected.clone()),

@@ -1,9 +1,8 @@
-//! The committed YAML is what the types say.
+//! The committed CRDs match the Rust types.
 
 use std::{fs, path::PathBuf};
 
-/// Largest definition that `kubectl apply` without `--server-side` can still hold in its annotation is 262,144 bytes;
-/// ours stay far below.
+/// Keeps each definition well below the 262,144 bytes that client-side `kubectl apply` can store in its annotation.
 const SIZE_BYTES_MAX: usize = 100_000;
 
 fn folder() -> PathBuf {

@@ -14,7 +14,7 @@ pub struct Attachments {
 }
 
 impl Attachments {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.s3.is_none()
     }

@@ -56,12 +56,12 @@ pub struct DataCenter {
 }
 
 impl DataCenter {
-    /// The member that this cluster is.
+    /// Returns this cluster's entry in `members`.
     pub fn own(&self) -> Option<&DataCenterMember> {
         self.members.iter().find(|member| member.name == self.name)
     }
 
-    /// The other members, including retired ones.
+    /// Returns the other members, including retired ones.
     pub fn peers(&self) -> impl Iterator<Item = &DataCenterMember> {
         self.members.iter().filter(|member| member.name != self.name)
     }
@@ -133,7 +133,7 @@ pub enum DataCenterState {
 }
 
 impl DataCenterState {
-    /// The word shown to users.
+    /// Returns the name shown to users.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Joining => "Joining",

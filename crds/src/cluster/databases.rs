@@ -66,7 +66,7 @@ pub struct Partitioning {
 }
 
 impl Partitioning {
-    /// Whether there is nothing to write.
+    /// Returns whether all fields have their defaults, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -83,7 +83,7 @@ pub enum PartitioningMode {
 }
 
 impl PartitioningMode {
-    /// Whether the layout applies only at cluster creation.
+    /// Returns whether the layout applies only at cluster creation.
     pub fn is_manual(&self) -> bool {
         *self == Self::Manual
     }
@@ -136,7 +136,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.inline.is_empty() && self.secret_refs.is_empty()
     }

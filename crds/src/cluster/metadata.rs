@@ -20,7 +20,7 @@ pub struct CommonMetadata {
 }
 
 impl CommonMetadata {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.annotations.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Listeners, their Services, certificates and who may reach the nodes.
+//! Listeners, their Services and certificates, and the NetworkPolicy.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,11 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Port for clients when nothing else is said.
+/// Default port of the client listener.
 pub const CLIENT_PORT: u16 = 5080;
-/// Port for administrators when nothing else is said.
+/// Default port of the admin listener.
 pub const ADMIN_PORT: u16 = 5082;
-/// Port of peers: gRPC over TCP, gossip over UDP. Not a setting.
+/// Port for node-to-node traffic: gRPC over TCP, gossip over UDP. Not configurable.
 pub const PEER_PORT: u16 = 5083;
 /// Default port for other data centres or federated clusters.
 pub const BORDER_PORT: u16 = 5084;
@@ -40,7 +40,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// The listener that a spec without one means.
+    /// Returns the listener that applies if the spec omits it.
     pub fn default_of(name: ListenerName) -> Self {
         let port = match name {
             ListenerName::Client => CLIENT_PORT,
@@ -90,12 +90,12 @@ pub enum ListenerName {
 }
 
 impl ListenerName {
-    /// All of them.
+    /// All listener names.
     pub const ALL: [Self; 4] = [Self::Client, Self::Admin, Self::Border, Self::Directory];
     /// The listeners to which other clusters connect.
     pub const BETWEEN_CLUSTERS: [Self; 2] = [Self::Border, Self::Directory];
 
-    /// The word in the resource, and of the section in the nodes' configuration.
+    /// Returns the name used in the spec and as the section name in the node configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Client => "client",
@@ -185,7 +185,7 @@ pub enum ServiceType {
 }
 
 impl ServiceType {
-    /// The word that Kubernetes uses.
+    /// Returns the value of a Service's `spec.type`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ClusterIP => "ClusterIP",

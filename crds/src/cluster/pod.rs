@@ -86,7 +86,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.limits.is_empty()
     }
@@ -181,7 +181,7 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.otlp_endpoint.is_none()
     }

@@ -13,7 +13,7 @@ pub struct Presence {
 }
 
 impl Presence {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         self.redis.is_none()
     }

@@ -23,7 +23,7 @@ pub struct Rollout {
 }
 
 impl Rollout {
-    /// Whether there is nothing to write.
+    /// Returns whether no field is set, so that serialisation can omit the section.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -1,4 +1,4 @@
-//! What is known of a cluster. Slow facts only: counters live in metrics.
+//! The status of a cluster. It holds only slowly changing state; counters belong in metrics.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -136,7 +136,7 @@ pub enum ClusterPhase {
 }
 
 impl ClusterPhase {
-    /// The word shown to users.
+    /// Returns the name shown to users.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pending => "Pending",
@@ -201,7 +201,7 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// The word shown to users.
+    /// Returns the name shown to users.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pending => "Pending",

@@ -68,7 +68,7 @@ pub enum RetainPolicy {
 }
 
 impl RetainPolicy {
-    /// The word that Kubernetes uses.
+    /// Returns the value for a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Retain => "Retain",

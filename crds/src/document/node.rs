@@ -1,4 +1,4 @@
-//! YAML with the line of every field.
+//! A YAML tree that records the line of every field.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -9,14 +9,13 @@ use tim_catalogue::{Cause, configuration};
 
 use super::problem::{Problem, Problems};
 
-/// A value and the line it begins at.
+/// A value and its first line.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
     pub(super) line: u64,
     pub(super) value: Content,
 }
 
-/// What a node holds.
 #[derive(Debug, Clone)]
 pub(super) enum Content {
     Null,
@@ -27,7 +26,6 @@ pub(super) enum Content {
     Fields(Vec<Field>),
 }
 
-/// A key and its value.
 #[derive(Debug, Clone)]
 pub(super) struct Field {
     pub(super) name: String,
@@ -35,7 +33,7 @@ pub(super) struct Field {
     pub(super) node: Node,
 }
 
-/// Where an object was written: the file, and the line of each of its fields.
+/// The source location of an object: its file, and the line of each field.
 #[derive(Debug, Clone, Default)]
 pub struct Origin {
     file: String,
@@ -52,12 +50,12 @@ impl Origin {
         }
     }
 
-    /// The file, as the user named it.
+    /// Returns the file name as the user gave it.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// The line of the field, or of the nearest one around it.
+    /// Returns the line of the field, or else of its nearest ancestor.
     pub fn line_of(&self, path: &str) -> u64 {
         let mut path = path;
         loop {
@@ -72,13 +70,13 @@ impl Origin {
         }
     }
 
-    /// A problem at the line of a field.
+    /// Creates a problem located at the line of a field.
     pub fn problem(&self, cause: &'static Cause, path: &str, message: impl Into<String>) -> Problem {
         Problem::new(cause, &self.file, self.line_of(path), message)
     }
 }
 
-/// Reads all documents of a text; empty ones are left out.
+/// Parses all documents in `text`, skipping empty ones.
 pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Node>, Problems> {
     let parsed: Result<Vec<Spanned<Content>>, _> = serde_saphyr::from_multiple(text);
     match parsed {
@@ -106,7 +104,7 @@ fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or_default()
 }
 
-/// The path of a field below another.
+/// Appends `field` to a dotted path.
 pub(super) fn join(path: &str, field: &str) -> String {
     if path.is_empty() {
         field.to_owned()
@@ -116,7 +114,7 @@ pub(super) fn join(path: &str, field: &str) -> String {
 }
 
 impl Node {
-    /// The value of a field.
+    /// Returns the value of a field.
     pub(super) fn get(&self, name: &str) -> Option<&Node> {
         match &self.value {
             Content::Fields(fields) => fields
@@ -127,7 +125,7 @@ impl Node {
         }
     }
 
-    /// The text of a field.
+    /// Returns the value of a string field.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         match &self.get(name)?.value {
             Content::Text(text) => Some(text),
@@ -135,7 +133,7 @@ impl Node {
         }
     }
 
-    /// The value without lines; a null field is left out, as an API server prunes it.
+    /// Converts to JSON. Null fields are pruned, as the API server does.
     pub(super) fn to_json(&self) -> Value {
         match &self.value {
             Content::Null => Value::Null,

@@ -1,27 +1,27 @@
-//! One finding in a file, in the words a user reads.
+//! Validation errors in a manifest.
 
 use std::fmt;
 
 use tim_catalogue::{Cause, Report};
 
-/// Nearest names less alike than this (Jaro-Winkler, 0 to 1) are no help.
+/// Minimum Jaro-Winkler similarity (0 to 1) for a name to be suggested.
 const LIKENESS_MIN: f64 = 0.75;
 
-/// One finding in a file. Displayed as `TIM-C101 FILE:LINE: what is wrong`.
+/// One validation error. Displayed as `TIM-C101 FILE:LINE: message`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
-    /// What kind of fault.
+    /// The entry in the error catalogue.
     pub cause: &'static Cause,
-    /// The file, as the user named it.
+    /// The file name as the user gave it.
     pub file: String,
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: u64,
-    /// What is wrong, without the code.
+    /// The message, without the error code.
     pub message: String,
 }
 
 impl Problem {
-    /// A finding.
+    /// Creates a problem.
     pub fn new(cause: &'static Cause, file: &str, line: u64, message: impl Into<String>) -> Self {
         Self {
             cause,
@@ -31,7 +31,8 @@ impl Problem {
         }
     }
 
-    /// The same with what to do apart. Some rules say it themselves, since who applies by kubectl is told nothing else.
+    /// Converts to a report with a separate remedy. Some rules include a remedy in their message, because kubectl users
+    /// see nothing else.
     #[must_use]
     pub fn report(&self) -> Report {
         let (observed, remedy) = match self.message.split_once(". try: ") {
@@ -56,7 +57,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Every finding in a file; never empty. Nothing was changed; it will not change by itself.
+/// All validation errors in a file; never empty. Not retryable.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{}", self.0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct Problems(pub Vec<Problem>);
@@ -67,7 +68,7 @@ impl From<Problem> for Problems {
     }
 }
 
-/// `; did you mean PATH?` for the known name most like `wanted`, or nothing.
+/// Returns `; did you mean PATH?` for the known name closest to `wanted`, or an empty string.
 pub(super) fn did_you_mean<'a>(path: &str, wanted: &str, known: impl Iterator<Item = &'a str>) -> String {
     known
         .map(|name| {

@@ -1,4 +1,4 @@
-//! The CEL rules of a schema, judged here as an API server judges them.
+//! Evaluates the CEL rules of a schema as an API server does.
 
 use kube::core::cel::{ErrorKind, Validator};
 use serde_json::Value;
@@ -6,7 +6,7 @@ use tim_catalogue::configuration;
 
 use super::{Origin, Problem, Problems};
 
-/// Judges every rule; with `old` also those on what cannot change.
+/// Evaluates every rule. Transition rules (immutability) apply only if `old` is given.
 pub(super) fn check(
     schema: &Value,
     value: &Value,
@@ -36,13 +36,13 @@ pub(super) fn check(
     Err(Problems(problems))
 }
 
-/// A rule on several fields is broken at the first field that its message names, if that can be found.
+/// Returns the path at which to report a rule on several fields: the field that its message begins with, if any.
 fn field_of(path: &str, message: &str) -> String {
     let word = message.split([' ', ':']).next().unwrap_or_default();
     super::node::join(path, word)
 }
 
-/// Messages of rules begin with their code.
+/// Splits a rule's message into its leading error code and the text.
 fn split_code(message: &str) -> (&'static tim_catalogue::Cause, &str) {
     let invalid = (&configuration::INVALID_VALUE, message);
     let Some((code, rest)) = message.split_once(' ') else {

@@ -1,4 +1,4 @@
-//! Secrets among the documents: what a cluster refers to, on a machine without an API server.
+//! Secrets in manifests, for local clusters that have no API server.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,9 +13,9 @@ use super::{
 /// A Secret. Its values are never displayed.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Secret {
-    /// Its name.
+    /// The Secret's `metadata.name`.
     pub name: String,
-    /// Its namespace, if the document says one.
+    /// The Secret's `metadata.namespace`, if set.
     pub namespace: Option<String>,
     /// Keys and their values, decoded.
     pub data: BTreeMap<String, Vec<u8>>,
@@ -50,7 +50,7 @@ pub(super) fn from_node(root: &Node, origin: &Origin) -> Result<Secret, Problems
             .map(str::to_owned),
         data: BTreeMap::new(),
     };
-    // As in Kubernetes, `stringData` is written over `data`.
+    // As in Kubernetes, `stringData` overrides `data`.
     for (part, encoded) in [("data", true), ("stringData", false)] {
         let Some(Content::Fields(fields)) = root.get(part).map(|node| &node.value) else {
             continue;

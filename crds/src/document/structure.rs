@@ -1,4 +1,4 @@
-//! Names, types and limits of a schema, judged field by field with the line of each.
+//! Validates field names, types and limits against a schema, and reports the line of each error.
 
 use regex::Regex;
 use serde_json::Value;
@@ -28,7 +28,7 @@ const METADATA: [&str; 14] = [
     "managedFields",
 ];
 
-/// Judges a document against the schema of its kind.
+/// Validates a document against the schema of its kind.
 pub(super) fn check(schema: &Value, root: &Node, origin: &Origin) -> Result<(), Problems> {
     let kind = root.text("kind").unwrap_or_default().to_owned();
     let mut walk = Walk {
@@ -187,7 +187,7 @@ impl Walk<'_> {
         self.duplicates(schema, items, path);
     }
 
-    /// Entries of a keyed list are told apart by their keys.
+    /// Reports entries of a keyed list that have the same key.
     fn duplicates(&mut self, schema: &Value, items: &[Node], path: &str) {
         let keys: Vec<&str> = schema["x-kubernetes-list-map-keys"]
             .as_array()

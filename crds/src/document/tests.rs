@@ -40,7 +40,7 @@ fn the_example_is_accepted_and_gets_its_defaults() {
 }
 
 #[test]
-fn a_misspelt_field_names_file_line_and_nearest_name() {
+fn misspelt_field_reports_file_line_and_suggestion() {
     assert_eq!(
         problem(&chat(|text| format!(
             "# a comment\n{}",
@@ -61,7 +61,7 @@ fn a_misspelt_field_names_file_line_and_nearest_name() {
 }
 
 #[test]
-fn lines_count_from_the_beginning_of_the_file_in_later_documents_too() {
+fn line_numbers_span_documents() {
     let text =
         format!("{CHAT}\n---\napiVersion: v1\nkind: Secret\nmetadata: {{name: x}}\ndata:\n  dsn: '***'\n");
     let line = text.lines().count();
@@ -87,7 +87,7 @@ fn every_problem_is_reported_at_once() {
 }
 
 #[test]
-fn a_remedy_is_said_once() {
+fn remedy_is_not_duplicated() {
     let found = read(
         "chat.yaml",
         &chat(|text| text.replace("replicas: 1", "replicas: 3")),
@@ -101,7 +101,7 @@ fn a_remedy_is_said_once() {
 }
 
 #[test]
-fn rules_are_judged_with_their_code_and_line() {
+fn rule_violation_reports_code_and_line() {
     assert_eq!(
         problem(&chat(|text| text.replace("replicas: 1", "replicas: 3"))),
         "TIM-C107 examples/chat.yaml:5: databases: SQLite is local to one node, so replicas must be 1 (is 3). \
@@ -114,7 +114,7 @@ fn rules_are_judged_with_their_code_and_line() {
 }
 
 #[test]
-fn a_null_is_as_good_as_an_absent_field() {
+fn null_equals_absent_field() {
     let cluster = cluster(&chat(|text| {
         format!("{text}  clusterId:\n  storage:\n  databases:\n")
     }));
@@ -123,7 +123,7 @@ fn a_null_is_as_good_as_an_absent_field() {
 }
 
 #[test]
-fn other_kinds_are_skipped_and_named_and_secrets_read() -> anyhow::Result<()> {
+fn other_kinds_are_skipped_and_secrets_are_parsed() -> anyhow::Result<()> {
     let text = "kind: Deployment\napiVersion: apps/v1\nmetadata: {name: web}\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: s}\ndata: {a: eA==}\nstringData: {b: secret-value}\n";
     let documents = read("all.yaml", text)?;
     assert_eq!(
@@ -147,7 +147,7 @@ fn other_kinds_are_skipped_and_named_and_secrets_read() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_not_yaml_or_of_another_version_is_said_so() {
+fn invalid_yaml_and_wrong_version_are_reported() {
     assert!(problem("a: [1\nb: 2").starts_with("TIM-C103 examples/chat.yaml:"));
     assert_eq!(
         problem(&chat(|text| text.replace("v1alpha1", "v2"))),
@@ -160,7 +160,7 @@ fn what_is_not_yaml_or_of_another_version_is_said_so() {
 }
 
 #[test]
-fn changes_are_judged_against_what_was_before() -> anyhow::Result<()> {
+fn update_is_validated_against_previous_object() -> anyhow::Result<()> {
     let old = cluster(CHAT);
     let documents = read("chat.yaml", CHAT)?;
     let origin = &documents.objects[0].origin;
