@@ -1,33 +1,35 @@
-//! What a plan asks a substrate to do. Each action is safe to repeat, and carries what makes it safe: a uid or a
-//! resource version, so that it does nothing to an object that is no longer the one that was observed.
+//! The actions that a plan asks a driver (Kubernetes or local) to execute.
+//!
+//! Every action is idempotent. It carries a UID or resource version where needed, so that it has no effect on an object
+//! that has been replaced since it was observed.
 
 use jiff::Timestamp;
 use tim_crds::TimRepartition;
 
-/// One thing to do. Actions of a plan are carried out in order; [`crate::steps`] says which may follow a failure.
+/// One step of a plan. Actions run in order; [`crate::steps`] defines which may run after a failure.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Put the finalizer on the TimCluster.
+    /// Add the finalizer to the TimCluster.
     AddFinalizer,
-    /// Make a Secret that does not exist. Create only: if it is there after all, nothing happens.
+    /// Create a Secret. Has no effect if it already exists.
     CreateSecret(SecretKind),
     /// Append new keys to the storage key ring until it has this many. Existing keys are never changed.
     AppendStorageKeys {
         /// The number of keys afterwards.
         generation: u32,
     },
-    /// Make a new authority, keep the old certificate in the bundle until its last leaf is gone.
+    /// Create a new CA. The old certificate stays in the bundle for the leaf certificates that it signed.
     RenewAuthority,
-    /// Make or renew certificates; existing ones of other holders stay as they are.
+    /// Issue or renew certificates. Those of other holders are unchanged.
     IssueCertificates {
-        /// Names of nodes, existing or about to be.
+        /// Names of existing or planned nodes.
         nodes: Vec<String>,
-        /// Whether the operator's own is among them.
+        /// Whether to issue the operator's certificate too.
         operator: bool,
     },
-    /// Write one of the desired objects.
+    /// Apply one of the desired objects.
     ApplyObject(ObjectId),
-    /// Delete an owned object that is not desired any more.
+    /// Delete an owned object that is not desired.
     RemoveObject(ObjectId),
     /// Make the cluster the controller of one of its Secrets that has none.
     AdoptSecret(String),
@@ -35,104 +37,91 @@ pub enum Action {
     ProtectFromPruning(ObjectId),
     /// Bring `spec.commonMetadata` up to date on a pod, a volume claim or a generated key.
     SetCommonMetadata(ObjectId),
-    /// Tell a scheduled pod the zone of its Kubernetes node.
-    SetZone {
-        /// Name of the node.
-        node: String,
-    },
-    /// Write the workload (StatefulSet, or the supervisor's list of processes) with that many ordinals.
+    /// Annotate a scheduled pod with the zone of its Kubernetes node.
+    SetZone { node: String },
+    /// Apply the workload (the StatefulSet, or the supervisor's list of processes).
     ApplyWorkload {
         /// Ordinals `0 .. replicas` exist.
         replicas: u32,
-        /// Of the observed workload; none: it must not exist yet.
+        /// Version of the observed workload; `None` if it must not exist yet.
         resource_version: Option<String>,
     },
-    /// Delete the workload but leave its nodes running; it is made anew by a later plan. For fields that cannot change.
+    /// Delete the workload but keep its nodes running, so that a later plan can recreate it with changed immutable
+    /// fields.
     OrphanWorkload {
-        /// Of the observed workload.
+        /// UID of the observed workload.
         uid: String,
     },
-    /// Let the volume of a node grow.
+    /// Expand a node's volume.
     GrowVolume {
-        /// Name of the node.
         node: String,
         /// Wanted size, as in `spec.storage.size`.
         size: String,
     },
-    /// Delete the volume of a node. It goes once the node's pod has, and the workload creates a new one.
+    /// Delete a node's volume claim. It disappears once the pod has, and the workload creates a new one.
     DeleteVolume {
-        /// Name of the node.
         node: String,
-        /// Of the observed claim.
+        /// UID of the observed claim.
         uid: String,
     },
-    /// Ask a node to drain, or to go on draining: it ends when nobody asks any more.
+    /// Start or continue a drain. The node stops draining unless the request is repeated.
     Drain {
-        /// Name of the node.
         node: String,
-        /// Its life; also the id of the drain.
+        /// UID of the node instance; also the drain's ID.
         uid: String,
-        /// When it has to be over; none: no limit.
+        /// `None` for no limit.
         deadline: Option<Timestamp>,
-        /// It will not come back: leave the control group too.
+        /// Whether the node is being removed permanently, and so must leave the control group.
         leave_control_group: bool,
     },
-    /// Ask a draining node to serve again.
+    /// Cancel a drain, so that the node serves again.
     Undrain {
-        /// Name of the node.
         node: String,
-        /// Its life.
+        /// UID of the node instance.
         uid: String,
     },
-    /// Delete a node (pod or process); the workload makes it again while its ordinal is wanted.
+    /// Delete a node's pod or process. The workload recreates it if its ordinal is still wanted.
     DeleteNode {
-        /// Name of the node.
         node: String,
-        /// Its life.
+        /// UID of the node instance.
         uid: String,
-        /// Why, for the Event.
+        /// Reported in the Event.
         reason: DeleteReason,
     },
-    /// Ask a serving node to take one that will not come back out of the control group.
+    /// Remove a permanently lost voter from the control group.
     RemoveVoter {
-        /// Name of the voter that is gone.
+        /// Name of the lost voter.
         voter: String,
-        /// A node that answers.
+        /// Name of the serving node that receives the request.
         via: String,
     },
     /// Create the next step towards the layout. Fails if an object of that name exists.
     CreateRepartition(Box<TimRepartition>),
     /// Set `spec.cancel` on a step that the layout no longer needs.
-    CancelRepartition {
-        /// Name of the TimRepartition.
-        name: String,
-    },
+    CancelRepartition { name: String },
     /// Delete a finished step to limit the history.
-    DeleteRepartition {
-        /// Name of the TimRepartition.
-        name: String,
-    },
+    DeleteRepartition { name: String },
     /// Create or expire a scheduled TimBackup.
     Backup(crate::backup::schedule::Action),
     /// Delete the workload and with it all nodes.
     DeleteWorkload {
-        /// Of the observed workload.
+        /// UID of the observed workload.
         uid: String,
     },
     /// Delete a Secret of the cluster.
     DeleteSecret(SecretKind),
-    /// Take the finalizer off: nothing is left but what the spec retains.
+    /// Remove the finalizer, once only retained objects are left.
     RemoveFinalizer,
 }
 
 /// Why a node is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeleteReason {
-    /// It is drained and will be made anew with the wanted image and configuration.
+    /// It is drained and will be recreated with the desired image and configuration.
     Replaced,
-    /// It does not work, and not with the wanted revision either: nothing is lost by making it anew at once.
+    /// It is broken and has an outdated revision, so it is recreated without a drain.
     Broken,
-    /// Its drain took longer than it may, and `drain.onTimeout` is Force.
+    /// Its drain timed out, and `drain.onTimeout` is Force.
     DrainTimeout,
     /// Its volume is being replaced.
     NewVolume,
@@ -140,25 +129,24 @@ pub enum DeleteReason {
     Lost,
 }
 
-/// The Secrets that the operator makes.
+/// The Secrets that the operator generates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SecretKind {
-    /// Key ring: gossip and handshake.
+    /// The key ring for gossip and handshakes.
     Cluster,
     /// The keys that encrypt stored data. Created once, and only appended to.
     Storage,
-    /// The cluster's authority, and the operator's own certificate.
+    /// The cluster's CA, and the operator's client certificate.
     Authority,
     /// Certificates and keys of all nodes.
     NodeTls,
-    /// The first administrator's token. Whoever brings one of their own, or changes it, is not overruled.
+    /// The first administrator's token. A token that a user provides or edits is never overwritten.
     Administrator,
     /// The key from which the cluster's ID in its network derives. Created once, and only with `spec.federation`.
     Federation,
 }
 
 impl SecretKind {
-    /// All of them.
     pub const ALL: [Self; 6] = [
         Self::Cluster,
         Self::Storage,
@@ -176,17 +164,15 @@ impl SecretKind {
     }
 }
 
-/// Names an object of the substrate.
+/// Identifies an object in the cluster's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectId {
-    /// Its kind, such as `Service`.
+    /// Such as `Service`.
     pub kind: String,
-    /// Its name; the namespace is the cluster's.
     pub name: String,
 }
 
 impl ObjectId {
-    /// An object.
     pub fn new(kind: &str, name: impl Into<String>) -> Self {
         Self {
             kind: kind.to_owned(),

@@ -27,7 +27,7 @@ const ATTEMPTS_MAX: i32 = 3;
 const BACKOFF: SignedDuration = SignedDuration::from_secs(10);
 /// How long an obstacle may last before the backup fails. TIM-K140 and TIM-K141 quote it.
 const WAIT_MAX: SignedDuration = SignedDuration::from_mins(10);
-/// Least time between two status writes that change only the counters.
+/// Minimum interval between two status writes that change only the counters.
 const PROGRESS_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// Poll interval of a deletion that has been blocked for [`WAIT_MAX`].
@@ -39,14 +39,13 @@ const NODE_BUSY: &str = "TIM-S153";
 const WAITING: &str = "Waiting";
 const QUEUED: &str = "Queued";
 
-/// Everything that the plan of a TimBackup is made from.
+/// The input of [`plan`].
 #[derive(Debug, Clone)]
 pub struct Observed {
-    /// The time.
     pub now: Timestamp,
-    /// The object, with the status as it was last written.
+    /// The object, with its last written status.
     pub backup: TimBackup,
-    /// Its cluster, if that exists.
+    /// `None` if the referenced cluster does not exist.
     pub cluster: Option<TimCluster>,
     /// The cluster's ready nodes.
     pub nodes: Vec<ReadyNode>,
@@ -55,7 +54,6 @@ pub struct Observed {
 /// A node whose pod is ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadyNode {
-    /// Its name.
     pub name: String,
     /// The revision that it runs.
     pub revision: String,
@@ -75,9 +73,7 @@ pub enum Call {
 /// A call to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The method.
     pub call: Call,
-    /// Name of the node.
     pub node: String,
     /// Name of the backup in the bucket.
     pub backup_name: String,
@@ -89,11 +85,11 @@ pub type Response = Result<BackupReply, String>;
 /// The result of a reconciliation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
-    /// What to write to `/status`, on condition that the object has not changed since it was observed.
+    /// Written to `/status` only if the object has not changed since it was observed.
     pub status: TimBackupStatus,
-    /// What to do once the status is written.
+    /// Runs after the status is written.
     pub then: Option<Action>,
-    /// When to look again, or `None` if only a change of the object can bring new work.
+    /// Delay until the next reconciliation, or `None` if only a change to the object can bring new work.
     pub requeue: Option<Duration>,
 }
 
@@ -157,7 +153,7 @@ pub fn request(observed: &Observed) -> Option<Request> {
     })
 }
 
-/// Makes the plan. `exchange` is the result of [`request`] with the response to it.
+/// Plans one reconciliation. `exchange` is the result of [`request`] with the response to it.
 pub fn plan(observed: &Observed, exchange: Option<(Request, Response)>) -> Plan {
     let backup = &observed.backup;
     let mut plan = Plan {
@@ -283,7 +279,7 @@ fn advance(
         return None;
     }
     if request.call == Call::Status && status.phase != BackupPhase::Running {
-        // The last look before the deadline found nothing.
+        // The last poll before the deadline found no backup.
         return None;
     }
     let node = status.node.take().unwrap_or_else(|| request.node.clone());

@@ -1,7 +1,7 @@
-//! The plan of one TimCluster.
+//! Plans the reconciliation of one TimCluster.
 //!
-//! The order is that of dependence: Secrets and certificates, then objects, then the workload, then single nodes. At most
-//! one node is away because the plan wants it so; see `disruption`.
+//! Actions are in dependency order: Secrets and certificates, objects, the workload, then individual nodes. At most one
+//! node is voluntarily disrupted at a time; see `disruption`.
 
 mod backup;
 mod certificates;
@@ -33,31 +33,31 @@ use crate::{
 pub use disruption::Focus;
 use problems::{Area, Problem};
 
-/// When to look again while something is under way.
+/// Requeue interval while a change is in progress.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);
-/// When to look again when nothing is: changes are watched, only what nodes say has to be asked for.
+/// Requeue interval when idle. Objects are watched, but node status must be polled.
 const REQUEUE_IDLE: Duration = Duration::from_secs(10);
 
-/// What has to be done, what to say about it, and when to look again.
+/// The result of planning: actions, the new status and the requeue interval.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// In order. [`steps`] says which may follow a failure.
+    /// In execution order. [`steps`] defines which may run after a failure.
     pub actions: Vec<Action>,
-    /// What to write to `/status`; equal to the present one when there is nothing new.
+    /// The value for `/status`; equal to the current one if nothing has changed.
     pub status: TimClusterStatus,
-    /// What is wrong just now, for Events and logs; texts are stable while the cause is.
+    /// Current problems, for Events and logs. A message is stable while its cause lasts.
     pub problems: Vec<Report>,
-    /// When to look again at the latest.
+    /// Maximum delay until the next reconciliation.
     pub requeue: Duration,
 }
 
-/// What is going on, for the status.
+/// The work in progress, from which the status is built.
 #[derive(Debug, Default)]
 struct Work {
     focus: Option<Focus>,
-    /// What the steps wait for.
+    /// Pending waits of the planning steps.
     waits: Vec<waits::Wait>,
-    /// What `spec.rollout` allows.
+    /// The pacing decision from `spec.rollout`.
     rollout: rollout::Outcome,
     /// The requested replacement of a node and its volume.
     replacement: Option<replacement::Replacement>,
@@ -69,7 +69,7 @@ struct Work {
     backup: crate::backup::schedule::Plan,
 }
 
-/// Makes the plan.
+/// Plans one reconciliation.
 pub fn plan(observed: &Observed) -> Plan {
     let intent = Intent::of(observed);
     let observed = &*crate::intent::with_current_revisions(observed, &intent);

@@ -1,42 +1,38 @@
-//! Conditions as Kubernetes wants them: one per type, and a time that moves only when the status does.
+//! Kubernetes conditions: one per type, with a transition time that changes only with the status.
 
 use jiff::Timestamp;
 use tim_catalogue::Report;
 use tim_crds::{Condition, Time};
 
-/// Longest message of a condition.
+/// Maximum length of a condition's message.
 const MESSAGE_CHARACTERS_MAX: usize = 200;
 
-/// What a condition says, without generation and time.
+/// A condition without its generation and transition time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judgement {
-    /// Its type.
     pub type_: &'static str,
     /// `True`, `False` or `Unknown`.
     pub status: &'static str,
     /// Reason in CamelCase.
     pub reason: String,
-    /// Message for humans: stable while the cause is.
+    /// Human-readable, and stable while the cause lasts.
     pub message: String,
 }
 
 impl Judgement {
-    /// A condition that is true.
     pub fn yes(type_: &'static str, reason: &str, message: impl Into<String>) -> Self {
         Self::new(type_, "True", reason, message)
     }
 
-    /// A condition that is false.
     pub fn no(type_: &'static str, reason: &str, message: impl Into<String>) -> Self {
         Self::new(type_, "False", reason, message)
     }
 
-    /// A condition of which nothing is known.
     pub fn unknown(type_: &'static str, reason: &str, message: impl Into<String>) -> Self {
         Self::new(type_, "Unknown", reason, message)
     }
 
-    /// A condition that is false (or true, for those where true is bad) because of a cause of the catalogue.
+    /// Returns a condition whose reason and message come from `report`.
     pub fn because(type_: &'static str, status: &'static str, report: &Report) -> Self {
         Self::new(type_, status, report.cause().reason, report.condition_message())
     }
@@ -61,7 +57,7 @@ impl Judgement {
     }
 }
 
-/// Writes judgements over the conditions there were; types that nobody judges any more disappear.
+/// Merges new conditions into the previous ones. Types that are not among the new ones are dropped.
 pub fn merge(
     before: &[Condition],
     judgements: Vec<Judgement>,
@@ -90,12 +86,12 @@ pub fn merge(
         .collect()
 }
 
-/// Kubernetes keeps times to the second: more would come back different and look like a change.
+/// Truncates to seconds, as Kubernetes does. A finer time would read back differently and look like a change.
 pub fn whole_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
-/// Whether the condition of that type is true.
+/// Returns whether the condition of that type is true.
 pub fn is_true(conditions: &[Condition], type_: &str) -> bool {
     conditions
         .iter()
@@ -107,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_moves_only_with_the_status() -> anyhow::Result<()> {
+    fn transition_time_changes_only_with_status() -> anyhow::Result<()> {
         let start: Timestamp = "2026-11-20T12:00:00.7Z".parse()?;
         let later: Timestamp = "2026-11-20T13:00:00Z".parse()?;
         let first = merge(&[], vec![Judgement::yes("Ready", "A", "a")], Some(1), start);
@@ -123,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_fit() {
+    fn long_messages_are_truncated() {
         assert_eq!(
             Judgement::yes("T", "R", "x".repeat(300)).message.chars().count(),
             200

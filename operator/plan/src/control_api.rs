@@ -1,4 +1,4 @@
-//! What nodes are asked and answer over their control API, in the words of the plans.
+//! Converts between the nodes' control API messages and the planner's types.
 
 use jiff::Timestamp;
 use tim_crds::cluster::DataCenterState;
@@ -11,10 +11,10 @@ use tim_proto::control::v1::{
 use crate::observed::{NodeReport, ReportedDrain, ReportedRange, ReportedState};
 use crate::repartition::{Kind, OperationReport, Settings, Start};
 
-/// Longest write pause at the cut-over, in milliseconds, until the field for it comes.
+/// Maximum write pause at the cutover, in milliseconds. The spec has no field for it.
 const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
 
-/// What a node says of itself; an unknown state counts as joining, which asks nothing of the node.
+/// Converts a node's status. An unknown state counts as joining, which triggers no action.
 pub fn node_report(reply: StatusReply) -> NodeReport {
     let state = match reply.state() {
         NodeState::Serving => ReportedState::Serving,
@@ -95,7 +95,7 @@ pub fn data_center_state(peer: &DataCenterPeer) -> Option<DataCenterState> {
     }
 }
 
-/// What a node says of a repartition.
+/// Converts a node's report of a repartition.
 pub fn operation_report(operation: Repartition) -> OperationReport {
     let phase = match operation.phase() {
         RepartitionPhase::Unspecified | RepartitionPhase::Pending => Phase::Pending,
@@ -179,7 +179,7 @@ fn pair(cause: Cause) -> (String, String) {
     (cause.code, cause.detail)
 }
 
-/// 0 stands for "not yet".
+/// Converts a time in which 0 means unset.
 fn time(unix_millis: i64) -> Option<Timestamp> {
     Timestamp::from_millisecond(unix_millis)
         .ok()

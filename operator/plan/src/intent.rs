@@ -1,4 +1,4 @@
-//! What the spec asks for, in the form the plan works with.
+//! The desired state, derived from the spec.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -13,30 +13,28 @@ use tim_crds::{
 
 use crate::observed::Observed;
 
-/// Hexadecimal digits of a hash in names and labels: enough to tell apart what one cluster ever had.
+/// Hexadecimal digits of a hash in names and labels; enough to distinguish all revisions of one cluster.
 pub(crate) const HASH_DIGITS: usize = 12;
 
-/// What the spec asks for.
+/// The desired state of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Intent {
     /// Name of the cluster.
     pub name: String,
-    /// How many nodes.
     pub replicas: u32,
-    /// Of which image.
     pub image: String,
-    /// Image and configuration in one word: nodes of another one are replaced.
+    /// Hash of the image and configuration. Nodes with another revision are replaced.
     pub revision: String,
     /// The revision of the same spec in release 0.1.0, whose nodes cannot reload `databases`.
     pub legacy_revision: String,
-    /// Whether writes are stopped.
+    /// Whether reconciliation is paused.
     pub paused: bool,
     /// Whether the object is being deleted.
     pub deleting: bool,
 }
 
 impl Intent {
-    /// Reads the intent out of an observation.
+    /// Derives the intent from an observation.
     pub fn of(observed: &Observed) -> Self {
         let on_workload = observed
             .workload
@@ -49,8 +47,8 @@ impl Intent {
         )
     }
 
-    /// Reads the intent out of a spec. `default_image` is the one noted when the cluster was made, or else the
-    /// operator's; `config_secrets` are as in [`Observed::config_secrets`].
+    /// Derives the intent from a spec. `default_image` is the one recorded at cluster creation, or else the operator's.
+    /// `config_secrets` is as in [`Observed::config_secrets`].
     pub fn new(
         cluster: &TimCluster,
         default_image: &str,
@@ -174,7 +172,8 @@ fn restarting_settings(
     settings
 }
 
-/// A listener without a certificate of its own looks as it did before there were any.
+/// Returns a listener's part of the revision. An unset certificate is omitted, so that existing clusters keep their
+/// revision.
 fn listener_in_revision(listener: &Listener) -> serde_json::Value {
     let Listener { port, tls, .. } = listener;
     match &listener.certificate_secret_ref {
@@ -183,7 +182,7 @@ fn listener_in_revision(listener: &Listener) -> serde_json::Value {
     }
 }
 
-/// A short hash of anything that can be written as JSON; equal values give equal hashes.
+/// Returns a short, deterministic hash of a value's JSON.
 pub fn hash(value: &impl Serialize) -> String {
     let text = serde_json::to_vec(value).unwrap_or_default();
     let digest = Sha256::digest(&text);
@@ -196,7 +195,7 @@ pub fn hash(value: &impl Serialize) -> String {
         .collect()
 }
 
-/// The labels by which the nodes of a cluster are found.
+/// Returns the labels that select a cluster's nodes.
 pub fn selector(cluster: &TimCluster) -> Vec<(&'static str, String)> {
     vec![
         (labels::LABEL_NAME, labels::NAME.to_owned()),
@@ -213,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listener_without_a_certificate_keeps_its_revision_when_the_operator_is_upgraded() {
+    fn listener_without_certificate_keeps_its_revision() {
         let mut listener = Listener::default_of(ListenerName::Client);
         assert_eq!(listener_in_revision(&listener), json!([5080, false]));
         listener.certificate_secret_ref = Some(tim_crds::cluster::CertificateSecret { name: "a".into() });

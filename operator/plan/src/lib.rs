@@ -1,15 +1,14 @@
-//! Pure planning: from what is observed of a TimCluster to what has to be done.
+//! The pure planner: turns an observation of a TimCluster into actions and a status.
 //!
 //! ```text
-//!   substrate                     this crate                        substrate
-//!   Kubernetes, or    Observed ──▶ plan() ──▶ Plan { actions, ──▶   carries the actions out,
-//!   processes                                  status, requeue }    in order; see `steps` for failures
+//!   driver                        this crate                        driver
+//!   Kubernetes, or    Observed ──▶ plan() ──▶ Plan { actions, ──▶   executes the actions in
+//!   processes                                  status, requeue }    order; see `steps` for failures
 //! ```
 //!
-//! Nothing here reads a clock, a socket or a random number ([`trust`] makes keys and is told the time). A plan is made
-//! anew from every observation: there is no memory but what the objects hold, so that an operator killed anywhere
-//! continues where it was. When what is observed is what the spec asks for, the plan has no actions and its status
-//! equals the one before.
+//! Nothing here reads a clock, a socket or a random number, except that [`trust`] generates keys. Every plan is
+//! computed from one observation and all state lives in the objects, so an operator that is killed at any point can
+//! resume. If the observation matches the spec, the plan has no actions and an unchanged status.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,23 +1,23 @@
-//! Names of the objects of a cluster, made from its own name in one place.
+//! The names of a cluster's objects, all derived from the cluster's name.
 
 use crate::action::SecretKind;
 
 /// The one database of a cluster that declares none: a SQLite file on the node's volume.
 pub const ONLY_DATABASE: &str = "sqlite";
 
-/// Name of a node: the cluster's, dash, ordinal.
+/// Returns `CLUSTER-ORDINAL`.
 pub fn node(cluster: &str, ordinal: u32) -> String {
     format!("{cluster}-{ordinal}")
 }
 
-/// The ordinal in the name of a node of this cluster.
+/// Parses the ordinal from the name of one of this cluster's nodes.
 pub fn ordinal(cluster: &str, node: &str) -> Option<u32> {
     let digits = node.strip_prefix(cluster)?.strip_prefix('-')?;
     let ordinal = digits.parse().ok()?;
     (self::node(cluster, ordinal) == node).then_some(ordinal)
 }
 
-/// The StatefulSet, and the client Service: the cluster's own name.
+/// The StatefulSet.
 pub fn workload(cluster: &str) -> String {
     cluster.to_owned()
 }
@@ -37,7 +37,7 @@ pub fn route(cluster: &str) -> String {
     cluster.to_owned()
 }
 
-/// The Service for administrators.
+/// The Service for the admin API.
 pub fn admin_service(cluster: &str) -> String {
     format!("{cluster}-admin")
 }
@@ -85,7 +85,7 @@ pub fn node_objects(cluster: &str) -> String {
     format!("{cluster}-node")
 }
 
-/// A Secret that the operator makes.
+/// A Secret that the operator generates.
 pub fn secret(cluster: &str, kind: SecretKind) -> String {
     let suffix = match kind {
         SecretKind::Cluster => "cluster",
@@ -98,7 +98,7 @@ pub fn secret(cluster: &str, kind: SecretKind) -> String {
     format!("{cluster}-{suffix}")
 }
 
-/// The claim of a node's volume, as a StatefulSet names it.
+/// A node's volume claim, as the StatefulSet names it.
 pub fn volume_claim(node: &str) -> String {
     format!("data-{node}")
 }
@@ -108,7 +108,7 @@ pub fn node_of_claim(claim: &str) -> Option<&str> {
     claim.strip_prefix("data-")
 }
 
-/// DNS names under which a node is reached on Kubernetes: those its certificate holds.
+/// Returns a node's DNS names on Kubernetes, which its certificate lists.
 pub fn node_dns_names(cluster: &str, namespace: &str, node: &str) -> Vec<String> {
     let service = nodes_service(cluster);
     let client = client_service(cluster);
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ordinals_are_read_as_they_are_written() {
+    fn ordinal_round_trips_through_node_name() {
         assert_eq!(ordinal("chat", &node("chat", 12)), Some(12));
         for stranger in [
             "chat",

@@ -1,4 +1,4 @@
-//! `node.toml` from a TimCluster: what the substrate decides, what the spec says, and the user's additions over both.
+//! Renders `node.toml` from the driver's settings and the spec, with the user's overrides on top.
 
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 
@@ -13,10 +13,11 @@ use toml::{Table, Value, value::Array};
 
 use crate::{attachments, federation, names, trust};
 
-/// What only the substrate knows.
+/// The addresses and paths that the driver chooses.
 #[derive(Debug, Clone)]
 pub struct Surroundings {
-    /// Address of the client listener; the port is the spec's on Kubernetes, a free one on a laptop.
+    /// Address of the client listener. The port comes from the spec on Kubernetes, and is a free one in a local
+    /// cluster.
     pub client: SocketAddr,
     /// Address of the admin listener.
     pub admin: SocketAddr,
@@ -24,25 +25,23 @@ pub struct Surroundings {
     pub border: SocketAddr,
     /// Address of the directory listener. Unused without `spec.federation`.
     pub directory: SocketAddr,
-    /// Address for peers.
+    /// Address of the peer listener.
     pub peer: SocketAddr,
-    /// Where other nodes may be, `host:port`.
+    /// Gossip seeds, as `host:port`.
     pub seeds: Vec<String>,
-    /// Folder of the control group's state.
+    /// Directory of the control group's state.
     pub data_directory: PathBuf,
-    /// The key ring.
     pub keyring_file: PathBuf,
-    /// The storage key.
     pub storage_key_file: PathBuf,
     /// The link key. Unused without `spec.dataCenter`.
     pub link_key_file: PathBuf,
     /// The federation key. Unused without `spec.federation`.
     pub federation_key_file: PathBuf,
-    /// The first administrator's token; none: where a node looks for it by itself.
+    /// The first administrator's token; `None` for the node's default location.
     pub administrator_token_file: Option<PathBuf>,
-    /// Folder of certificates.
+    /// Directory of the CA and node certificates.
     pub tls_directory: PathBuf,
-    /// Folder with one file per database that holds its DSN.
+    /// Directory with one DSN file per database.
     pub dsn_directory: PathBuf,
     /// File with the URL from `spec.presence.redis`. Unused without that field.
     pub redis_url_file: PathBuf,
@@ -50,23 +49,21 @@ pub struct Surroundings {
     pub s3_credentials_directory: PathBuf,
     /// A directory that all nodes share, for attachments if no bucket is configured.
     pub attachments_directory: Option<PathBuf>,
-    /// Folders with a certificate that others have issued, by the listener that shows it; none where the node is told by its
-    /// environment.
+    /// Directory of each listener's externally issued certificate. Empty if the node's environment provides them.
     pub certificates: BTreeMap<ListenerName, PathBuf>,
-    /// The node, where each has a file of its own; none: name and host come from the environment.
+    /// Set if each node has its own file. If `None`, name and host come from the environment.
     pub node: Option<NodePlace>,
 }
 
-/// One node, where each has a file of its own.
+/// The identity of a node that has its own configuration file.
 #[derive(Debug, Clone)]
 pub struct NodePlace {
-    /// Its name.
     pub name: String,
-    /// Host under which peers reach it.
+    /// Host at which peers reach the node.
     pub advertise_host: String,
 }
 
-/// Keys that the substrate or the spec's own fields decide; `config.inline` cannot set them.
+/// Keys that the driver or other spec fields set. `config.inline` cannot override them.
 const RESERVED: [&str; 30] = [
     "node.name",
     "node.cluster_id",
@@ -100,7 +97,7 @@ const RESERVED: [&str; 30] = [
     "federation.advertise",
 ];
 
-/// Names of the databases of a cluster, in the order of the spec.
+/// Returns the names of a cluster's databases, in spec order.
 pub fn databases(cluster: &TimCluster) -> Vec<String> {
     if cluster.spec.databases.is_empty() {
         return vec![names::ONLY_DATABASE.to_owned()];
@@ -116,8 +113,8 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
 /// Renders `node.toml`. The caller first fills in the members' addresses with [`crate::data_centers::with_endpoints`].
 ///
 /// # Errors
-/// `config.inline` has an unknown key (`TIM-C101`), a value of the wrong form, or a reserved key (`TIM-C102`). Nothing
-/// was changed; it stays so until the spec is mended.
+/// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`). The error lasts
+/// until the spec is fixed.
 pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<String, Report> {
     let mut table = own(cluster, surroundings);
     if cluster.spec.presence.redis.is_some() {
@@ -152,7 +149,7 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
     merge(&mut table, inline);
     let text = toml::to_string(&table).map_err(|error| invalid(&error.to_string()))?;
     let config = read(&text)?;
-    // Only the node knows the whole configuration where files of Secrets or variables complete it.
+    // If Secrets or environment variables add keys, only the node can validate the complete configuration.
     if cluster.spec.config.secret_refs.is_empty() && !environment_sets_keys(cluster) {
         check(config).map_err(|report| {
             let is_of_spec =
@@ -242,7 +239,7 @@ pub fn check_secrets(
     }
 }
 
-/// Reads the text as the node will, so that a mistake shows before any node restarts.
+/// Parses the text as the node will, so that a mistake is reported before any node restarts.
 fn read(text: &str) -> Result<NodeConfig, Report> {
     toml::from_str(text).map_err(|error| {
         let reason = first_line(error.message());
@@ -254,9 +251,9 @@ fn read(text: &str) -> Result<NodeConfig, Report> {
     })
 }
 
-/// Checks the values as the node will.
+/// Validates the values as the node will.
 fn check(mut config: NodeConfig) -> Result<(), Report> {
-    // On Kubernetes each pod's environment tells them.
+    // On Kubernetes, these come from each pod's environment.
     for told in [&mut config.node.name, &mut config.listeners.advertise_host] {
         if told.is_empty() {
             "node-0".clone_into(told);
@@ -265,7 +262,7 @@ fn check(mut config: NodeConfig) -> Result<(), Report> {
     config.validate().map_err(|error| error.report().clone())
 }
 
-/// Whether `pod.overlay` sets keys by the node's environment.
+/// Returns whether `pod.overlay` sets configuration keys through environment variables.
 fn environment_sets_keys(cluster: &TimCluster) -> bool {
     let overlay = &cluster.spec.pod.overlay;
     let containers = overlay.get("spec").and_then(|spec| spec["containers"].as_array());
@@ -288,8 +285,8 @@ fn invalid(reason: &str) -> Report {
     )
 }
 
-/// What the spec and the substrate say. Only what differs from a default of the node belongs here: a release of the
-/// operator must not freeze defaults of nodes.
+/// Returns the settings from the spec and the driver. Only values that differ from the node's defaults belong here, so
+/// that an operator release does not freeze those defaults.
 fn own(cluster: &TimCluster, surroundings: &Surroundings) -> Table {
     let spec = &cluster.spec;
     let path = |path: &PathBuf| Value::from(path.display().to_string());
@@ -423,10 +420,9 @@ fn inline(cluster: &TimCluster) -> Result<Table, Report> {
     Ok(table)
 }
 
-/// A value where its key says. The reference of the configuration names keys with their sections, and so do people:
-/// `sessions.commands_off` is `commands_off` in `sessions`.
+/// Expands a dotted key into nested tables: `sessions.commands_off` becomes `commands_off` in `sessions`.
 fn placed(key: &str, value: Value) -> Table {
-    /// No section lies that deep; what is left of a longer key is unknown, and refused as such.
+    /// Deeper than any section. The remainder of a longer key is rejected as unknown.
     const PARTS_MAX: usize = 8;
     let mut sections: Vec<&str> = key.splitn(PARTS_MAX, '.').collect();
     let name = sections.pop().unwrap_or_default();
@@ -552,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_takes_what_is_rendered() -> anyhow::Result<()> {
+    fn node_accepts_rendered_configuration() -> anyhow::Result<()> {
         let cluster = cluster(json!({
             "databases": [{"name": "d0", "dsnSecretRef": {"name": "s"}}],
             "partitioning": {"layout": [{"from": 0, "database": "d0"}]},
@@ -571,7 +567,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_taken_as_the_reference_names_them() -> anyhow::Result<()> {
+    fn dotted_keys_are_accepted() -> anyhow::Result<()> {
         let cluster = cluster(json!({"config": {"inline": {
             "accounts.passwords.workers": 2,
             "sessions": {"per_account_max": 3},
@@ -606,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_shows_the_certificate_of_its_folder() -> anyhow::Result<()> {
+    fn listener_uses_its_certificate_directory() -> anyhow::Result<()> {
         let cluster = cluster(json!({"listeners": [{"name": "client", "port": 5080, "tls": true}]}))?;
         let mut surroundings = surroundings();
         surroundings
@@ -631,7 +627,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_environment_of_pods_may_complete_is_left_to_the_node() -> anyhow::Result<()> {
+    fn validation_is_left_to_node_if_environment_sets_keys() -> anyhow::Result<()> {
         let of = |name: &str| {
             cluster(json!({
                 "config": {"inline": {"webhooks": {"url": "https://hooks.example.org/"}}},
@@ -646,7 +642,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_additions_show_before_any_node_restarts() -> anyhow::Result<()> {
+    fn invalid_overrides_are_reported_when_rendering() -> anyhow::Result<()> {
         for (inline, code, part) in [
             (
                 json!({"storage": {"connection_max": 4}}),

@@ -1,7 +1,7 @@
-//! The Kubernetes objects of a cluster, as they shall be: pure functions from the spec to what is applied.
+//! Pure functions from the spec to a cluster's desired Kubernetes objects.
 //!
-//! Everything is written by server-side apply with one field manager, so an object holds exactly the fields that the
-//! operator means. A hash of each stands in its annotation: an unchanged object is not written again.
+//! Everything is written by server-side apply with one field manager, so the operator owns exactly the fields listed
+//! here. Each object carries its hash in an annotation, and is not written again while that is unchanged.
 
 mod attachments;
 mod backup;
@@ -49,23 +49,23 @@ pub const ZONE_VOLUME: &str = "tim-zone";
 /// Value of the component label on configuration Secrets.
 pub const CONFIG_COMPONENT: &str = "config";
 
-/// Where a node finds its files, inside the container.
+/// Paths inside the node's container.
 pub mod paths {
-    /// Folder of node.toml.
+    /// Directory of node.toml.
     pub const CONFIG: &str = "/etc/tim/config";
-    /// Folder of the key ring.
+    /// Directory of the key ring.
     pub const CLUSTER: &str = "/etc/tim/cluster";
-    /// Folder of the storage key.
+    /// Directory of the storage key.
     pub const STORAGE: &str = "/etc/tim/storage";
-    /// Folder of certificates.
+    /// Directory of the CA and node certificates.
     pub const TLS: &str = "/etc/tim/tls";
-    /// Folder of certificates that others have issued, one folder per listener.
+    /// Directory of externally issued certificates, with one subdirectory per listener.
     pub const CERTIFICATES: &str = "/etc/tim/certificates";
-    /// Folder of the first administrator's token, where a node looks for it by itself.
+    /// The node's default directory for the first administrator's token.
     pub const ADMINISTRATOR: &str = "/etc/tim/administrator";
     /// Directory of the DSNs and the list of databases.
     pub const DATABASES: &str = "/etc/tim/databases";
-    /// Folder of additions to the configuration, `0.toml`, `1.toml` and so on.
+    /// Directory of the additional configuration files: `0.toml`, `1.toml` and so on.
     pub const EXTRA: &str = "/etc/tim/extra";
     /// Directory of the file in which the kubelet publishes the pod's zone annotation.
     pub const ZONE: &str = "/etc/tim/zone";
@@ -79,11 +79,11 @@ pub mod paths {
     pub const FEDERATION: &str = "/etc/tim/federation";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
-    /// The program.
+    /// The node binary.
     pub const PROGRAM: &str = "/usr/bin/tim-node";
 }
 
-/// Everything one object is made from.
+/// The inputs from which every object is built.
 struct Source<'a> {
     cluster: &'a TimCluster,
     intent: &'a Intent,
@@ -92,7 +92,7 @@ struct Source<'a> {
     config_secret: &'a str,
 }
 
-/// The objects of a cluster, as they shall be. The Secrets among them hold the configuration and the DSNs.
+/// The desired objects of a cluster. The Secrets among them hold the configuration and the DSNs.
 #[derive(Clone)]
 pub struct Desired {
     objects: BTreeMap<ObjectId, Value>,
@@ -100,7 +100,7 @@ pub struct Desired {
     problem: Option<Report>,
 }
 
-/// Makes the objects. `default_image` is as for [`Intent::new`]. `config_secrets` has the content of each of
+/// Builds the desired objects. `default_image` is as for [`Intent::new`]. `config_secrets` has the content of each of
 /// `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.
 pub fn desired(
     cluster: &TimCluster,
@@ -187,22 +187,22 @@ impl Desired {
         }
     }
 
-    /// Why some object cannot be made of the spec; for [`crate::Observed::config_problem`].
+    /// Returns why an object cannot be built from the spec, for [`crate::Observed::config_problem`].
     pub fn problem(&self) -> Option<&Report> {
         self.problem.as_ref()
     }
 
-    /// The objects besides the workload.
+    /// Returns the IDs of all objects except the workload.
     pub fn ids(&self) -> impl Iterator<Item = &ObjectId> {
         self.objects.keys()
     }
 
-    /// One object, ready to be applied.
+    /// Returns one object, ready to apply.
     pub fn get(&self, id: &ObjectId) -> Option<&Value> {
         self.objects.get(id)
     }
 
-    /// The hash of each object, for [`crate::Observed::desired`].
+    /// Returns the hash of each object, for [`crate::Observed::desired`].
     pub fn hashes(&self) -> BTreeMap<ObjectId, String> {
         self.objects
             .iter()
@@ -210,7 +210,7 @@ impl Desired {
             .collect()
     }
 
-    /// The hash of the workload, for [`crate::Observed::desired_workload`].
+    /// Returns the hash of the workload, for [`crate::Observed::desired_workload`].
     pub fn workload_hash(&self) -> String {
         hash_of(&self.workload)
     }
@@ -223,7 +223,7 @@ impl Desired {
         };
         claim["metadata"] = json!(live.metadata);
         claim["spec"] = json!(live.spec);
-        // What an admission webhook has added is no difference, or the StatefulSet would be recreated forever.
+        // Ignore fields added by an admission webhook, or the StatefulSet would be recreated forever.
         let class = live
             .spec
             .as_ref()
@@ -237,7 +237,7 @@ impl Desired {
             || common_metadata::patch(&common_metadata::of_retained(cluster), &live.metadata).is_some()
     }
 
-    /// The StatefulSet with that many ordinals, ready to be applied.
+    /// Returns the StatefulSet with that many replicas, ready to apply.
     pub fn workload(&self, replicas: u32) -> Value {
         let mut workload = self.workload.clone();
         if let Some(spec) = workload.get_mut("spec").and_then(Value::as_object_mut) {

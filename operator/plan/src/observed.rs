@@ -1,4 +1,4 @@
-//! What a substrate sees, in words that fit pods and processes alike.
+//! The observed state of a cluster, in types that describe both pods and local processes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,40 +18,38 @@ use crate::action::{Action, ObjectId, SecretKind};
 /// Appended to the revision of a node for which `kubectl rollout restart` was run.
 pub const RESTART_SUFFIX: &str = "-restart";
 
-/// Everything a plan is made from.
+/// The input of the cluster planner.
 #[derive(Debug, Clone)]
 pub struct Observed {
-    /// The time.
     pub now: Timestamp,
-    /// The object, with metadata and the status as it was written last.
+    /// The object, with its last written status.
     pub cluster: TimCluster,
-    /// Image for clusters that name none; on a laptop something that changes when the program does.
+    /// Image for clusters that set none. In a local cluster, a fingerprint of the node binary.
     pub default_image: String,
-    /// Whether all nodes can open the same SQLite file, as on a laptop.
+    /// Whether all nodes can open the same SQLite file, as in a local cluster.
     pub shared_disk: bool,
-    /// Why node.toml cannot be made of the spec ([`crate::node_config::render`]); then it is not among `desired`.
+    /// Why [`crate::node_config::render`] failed. If set, `desired` lacks the configuration.
     pub config_problem: Option<Report>,
-    /// Secrets that the operator makes.
     pub secrets: Secrets,
     /// The DSN of each database that the spec lists or that is [retained](crate::databases), by name.
     pub databases: BTreeMap<String, Dsn>,
-    /// What the `certificateSecretRef` of each listener leads to.
+    /// The state of each listener's `certificateSecretRef`.
     pub listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
-    /// What each of `config.secretRefs` leads to: a hash of the content, or nothing. By `NAME/KEY`.
+    /// The content hash of each of `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.
     pub config_secrets: BTreeMap<String, Option<String>>,
-    /// The objects that shall exist besides workload and Secrets, with a hash of each.
+    /// The hash of each desired object, except the workload and the generated Secrets.
     pub desired: BTreeMap<ObjectId, String>,
-    /// A hash of the workload as it shall be, without its number of replicas.
+    /// The hash of the desired workload, excluding its replica count.
     pub desired_workload: String,
-    /// The objects that are there, of kinds the operator makes: those it owns, and others that have a name it needs.
+    /// Live objects that the cluster owns or whose names it needs.
     pub present: BTreeMap<ObjectId, Present>,
     /// The StatefulSet, or the supervisor's list of processes.
     pub workload: Option<Workload>,
-    /// Volumes by the node's name; nodes on a laptop have none.
+    /// Volumes by node name. Empty in a local cluster.
     pub volumes: BTreeMap<String, Volume>,
     /// The pods or processes.
     pub nodes: Vec<Node>,
-    /// The TimRepartitions of this cluster that have not ended.
+    /// This cluster's unfinished TimRepartitions.
     pub repartitions: Vec<RepartitionSummary>,
     /// The TimRepartitions of this cluster that have a [`crate::layout::step_number`], including finished ones.
     pub layout_steps: Vec<TimRepartition>,
@@ -98,7 +96,6 @@ pub struct Termination {
 /// An action whose last attempt failed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FailedAction {
-    /// The action.
     pub action: Action,
     /// The cause, or `None` for a write conflict, which is not worth reporting.
     pub report: Option<Report>,
@@ -111,22 +108,21 @@ pub struct FailedAction {
 pub struct Warning {
     /// Time of its latest occurrence.
     pub at: Timestamp,
-    /// Its message.
     pub message: String,
 }
 
-/// Secrets that the operator makes.
+/// The state of the Secrets that the operator generates.
 #[derive(Debug, Clone, Default)]
 pub struct Secrets {
-    /// Those that are there.
+    /// The Secrets that exist.
     pub present: BTreeSet<SecretKind>,
-    /// Those that are there, but of somebody else: not controlled by this cluster.
+    /// The Secrets that exist but belong to another owner.
     pub foreign: BTreeSet<SecretKind>,
-    /// When the authority ends.
+    /// Expiry time of the CA.
     pub authority_not_after: Option<Timestamp>,
-    /// Certificates by the node's name: those that fit the authority and the name.
+    /// Certificates by node name. Includes only those that the CA issued for that node.
     pub certificates: BTreeMap<String, Certificate>,
-    /// The operator's own.
+    /// The operator's client certificate.
     pub operator_certificate: Option<Certificate>,
     /// Why the Secret of `spec.dataCenter` cannot be used; see [`crate::data_centers::check_secret`].
     pub data_center_problem: Option<Report>,
@@ -147,42 +143,39 @@ pub struct KeyRing {
     pub managed: bool,
 }
 
-/// A certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Certificate {
-    /// When it began.
     pub not_before: Timestamp,
-    /// When it ends.
     pub not_after: Timestamp,
 }
 
-/// What a reference to a DSN leads to.
+/// The result of resolving a `dsnSecretRef`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dsn {
     /// There is no such Secret.
     SecretMissing,
     /// The Secret has no such key, or it is empty.
     KeyMissing,
-    /// A DSN. The scheme is what stands before the first colon; the rest is nobody's business here.
+    /// The DSN exists. Only its scheme is kept, because the rest may contain a password.
     Found {
         /// `sqlite`, `postgres`, `postgresql`, `mysql`, `mariadb`, or something unknown.
         scheme: String,
     },
 }
 
-/// What a reference to a certificate leads to.
+/// The result of resolving a `certificateSecretRef`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListenerCertificate {
     /// There is no such Secret.
     SecretMissing,
-    /// The Secret holds nothing that nodes could show; why, in words that name the part.
+    /// The Secret has no usable certificate and key. The text names the faulty part.
     Unusable(String),
     /// A certificate with its key.
     Found(Certificate),
 }
 
 impl ListenerCertificate {
-    /// What there is of a Secret: when the certificate in it begins and ends, in seconds since 1970, or what is wrong.
+    /// Converts a validation result: the certificate's validity period in Unix seconds, or the error.
     pub fn judged(judged: Result<(i64, i64), impl Display>) -> Self {
         let time = |seconds| Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX);
         match judged {
@@ -195,50 +188,47 @@ impl ListenerCertificate {
     }
 }
 
-/// An object that is there.
+/// A live object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Present {
-    /// The hash in its annotation: what was applied last. None: it was not made by an operator.
+    /// The last applied hash, from its annotation. `None` if the operator did not create it.
     pub hash: Option<String>,
     /// Whether this cluster controls it or may adopt it.
     pub owned: bool,
-    /// Whether its fields still are what was applied (somebody may have edited it).
+    /// Whether its fields differ from those last applied.
     pub drifted: bool,
 }
 
 /// The StatefulSet, or the supervisor's list of processes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Workload {
-    /// Identity.
     pub uid: String,
-    /// Version, for writes that must meet this very state.
+    /// Used as a precondition for writes.
     pub resource_version: String,
-    /// Number of ordinals it keeps.
     pub replicas: u32,
-    /// Hash of what was applied last.
+    /// The last applied hash.
     pub hash: Option<String>,
     /// Whether this cluster controls it or may adopt it.
     pub owned: bool,
-    /// Whether its fields still are what was applied.
+    /// Whether its fields differ from those last applied.
     pub drifted: bool,
-    /// The default image noted when the cluster was made.
+    /// The default image recorded at cluster creation.
     pub default_image: Option<String>,
-    /// Size of the volumes it makes.
+    /// The size in its claim template.
     pub volume_size: Option<String>,
-    /// Whether the class or metadata of the volumes it makes differ from the spec.
+    /// Whether the class or metadata in its claim template differ from the spec.
     pub claim_template_differs: bool,
     /// Whether it is being deleted.
     pub deleting: bool,
 }
 
-/// The volume of a node. Whether it is deleted is decided by `storage.retain`, which the workload carries out.
+/// A node's volume. The workload deletes or keeps it according to `storage.retain`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Volume {
-    /// Identity of its claim.
+    /// UID of the claim.
     pub uid: String,
     /// Whether its claim is being deleted.
     pub deleting: bool,
-    /// The size asked for.
     pub requested_size: String,
     /// The provisioned size, or `None` while the claim is unbound.
     pub capacity: Option<String>,
@@ -249,56 +239,51 @@ pub struct Volume {
 /// A pod or process.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {
-    /// Its name: cluster's name, dash, ordinal.
+    /// `CLUSTER-ORDINAL`.
     pub name: String,
-    /// Its ordinal.
     pub ordinal: u32,
-    /// Identity of this life.
+    /// Identifies this instance of the pod or process.
     pub uid: String,
-    /// The revision it was made for.
+    /// The revision that it was created with.
     pub revision: String,
-    /// Where it is in its life, as the substrate says.
     pub phase: NodePhase,
-    /// Whether the substrate counts it ready.
+    /// Whether the driver considers it ready.
     pub ready: bool,
-    /// Since when it exists.
     pub created: Timestamp,
-    /// Why it does not start, if the substrate knows.
+    /// Why it fails to start, if known.
     pub trouble: Option<Trouble>,
-    /// What it says of itself; none: it does not answer.
+    /// Its status from the control API, or `None` if it does not respond.
     pub report: Option<NodeReport>,
-    /// Since when it has not answered; the substrate remembers this between two observations.
+    /// Since when it has not responded. The driver tracks this across observations.
     pub silent_since: Option<Timestamp>,
 }
 
-/// Where a pod or process is in its life.
+/// The lifecycle phase of a pod or process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodePhase {
     /// Not running yet.
     Pending,
-    /// Running.
     Running,
-    /// Told to stop.
+    /// Being stopped.
     Terminating,
-    /// Ended, or ending again and again.
+    /// Exited, or in a crash loop.
     Failed,
 }
 
-/// Why a node does not start.
+/// Why a node fails to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// The cause; its code stands in the condition.
+    /// Its code appears in the condition.
     pub cause: &'static tim_catalogue::Cause,
-    /// What was observed, without times and counters.
+    /// Details, without times or counters.
     pub observed: String,
 }
 
-/// What a node says of itself (control API).
+/// A node's status, from its control API.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct NodeReport {
-    /// Its state.
     pub state: ReportedState,
-    /// Version of the program.
+    /// Version of the node binary.
     pub version: String,
     /// Highest feature level that it supports.
     pub feature_level_max: u32,
@@ -312,25 +297,25 @@ pub struct NodeReport {
     pub messages_stored: u64,
     /// Messages of its clients that failed with a server error since it started.
     pub messages_failed: u64,
-    /// Sessions it has.
+    /// Number of client sessions.
     pub sessions: u64,
-    /// Its drain, while there is one.
+    /// The drain in progress.
     pub drain: Option<ReportedDrain>,
-    /// Catalogue code and details of what keeps it from serving.
+    /// Error code and details of each problem that keeps it from serving.
     pub causes: Vec<(String, String)>,
-    /// The partition map it knows.
+    /// Its copy of the partition map.
     pub ranges: Vec<ReportedRange>,
-    /// Version of that map: the higher is the newer.
+    /// Version of that map; higher is newer.
     pub map_version: u64,
     /// Whether it leads the control group.
     pub leader: bool,
     /// Whether it knows a leader of the control group.
     pub knows_leader: bool,
-    /// Names of the voters it knows; empty where it knows no group.
+    /// Names of the control group's voters. Empty if it has no control group state.
     pub voters: Vec<String>,
-    /// How far its log of the control group is applied: the higher knows the voters better.
+    /// Last applied index of the control group's log. The node with the highest has the most recent voters.
     pub applied_index: u64,
-    /// Of each database that does not answer it the code, and the details, which name the database.
+    /// Error code and details for each unreachable database. The details name the database.
     pub database_causes: Vec<(String, String)>,
     /// The databases that it has opened and can reach.
     pub open_databases: Vec<String>,
@@ -342,50 +327,45 @@ pub struct NodeReport {
     pub directory_peers: Option<u64>,
 }
 
-/// The state a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReportedState {
-    /// Not in the view yet.
+    /// Not in the membership view yet.
     #[default]
     Joining,
-    /// Taking clients.
+    /// Accepting clients.
     Serving,
-    /// Being emptied.
+    /// Closing client connections.
     Draining,
-    /// Emptied.
+    /// Fully drained.
     Left,
 }
 
-/// The drain a node reports.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReportedDrain {
-    /// Who asked: the uid of that life, if it was the operator.
+    /// ID of the drain. The operator uses the node's UID.
     pub id: String,
-    /// Sessions left.
     pub sessions_remaining: u64,
-    /// Whether nothing is left to do.
     pub done: bool,
 }
 
-/// A range of the map a node knows.
+/// A range in a node's partition map.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReportedRange {
     /// First slot.
     pub from: u32,
     /// Database that holds it.
     pub database: String,
-    /// Number of its last change.
+    /// Epoch of its last change.
     pub epoch: u64,
 }
 
-/// A TimRepartition that has not ended.
+/// An unfinished TimRepartition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepartitionSummary {
-    /// Its name.
     pub name: String,
-    /// When it was made; the oldest is first.
+    /// Creation time. The oldest runs first.
     pub created: Timestamp,
-    /// Whether the nodes have taken it on.
+    /// Whether the nodes have accepted it.
     pub started: bool,
     /// Whether it cannot start for a reason of its own, and so does not hold the queue.
     pub blocked: bool,
@@ -422,7 +402,7 @@ impl Awaits {
 }
 
 impl RepartitionSummary {
-    /// The summary of an object; none once it has ended.
+    /// Returns `None` if the repartition has finished.
     pub fn of(repartition: &TimRepartition) -> Option<Self> {
         let status = repartition.status.as_ref();
         if status.is_some_and(|status| status.phase.is_final()) {

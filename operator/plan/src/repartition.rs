@@ -1,7 +1,7 @@
-//! The plan of one TimRepartition: check it, wait for its turn, start it at the nodes, report what they say.
+//! Plans one TimRepartition: validates it, waits for its turn, starts it on the nodes and reports their progress.
 //!
-//! The nodes do the work and remember it. The operation's id is the object's uid, so starting twice starts once, and an
-//! operator that was killed between starting and noting it finds its operation again.
+//! The nodes run the operation and persist its state. Its ID is the object's UID, so starting is idempotent, and an
+//! operator that was killed before recording the start finds the operation again.
 
 mod checks;
 mod movement;
@@ -24,29 +24,28 @@ use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 pub(crate) use checks::{defers_rollout, is_blocked};
 pub use movement::{Kind, Movement, Request, describe};
 
-/// When to look again while data moves or is about to.
+/// Requeue interval until the repartition has finished.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
-/// When to look again once it has ended.
+/// Requeue interval once it has finished.
 const REQUEUE_IDLE: Duration = Duration::from_secs(600);
-/// How long a deletion waits for the nodes to clear away before the finalizer goes all the same.
+/// How long a deletion waits for the nodes to clean up before the finalizer is removed regardless.
 const CLEANUP: SignedDuration = SignedDuration::from_mins(10);
 /// Nodes that do not support this feature level ignore the settings of a request instead of refusing them.
 const SETTINGS_FEATURE_LEVEL: u32 = 2;
 
-/// Everything a plan is made from.
+/// The input of [`plan`].
 #[derive(Debug, Clone)]
 pub struct Observed {
-    /// The time.
     pub now: Timestamp,
-    /// The object, with metadata and the status as it was written last.
+    /// The object, with its last written status.
     pub repartition: TimRepartition,
-    /// Its cluster, if there is one.
+    /// `None` if the referenced cluster does not exist.
     pub cluster: Option<TimCluster>,
-    /// The newest map that the nodes tell; empty: nobody tells one.
+    /// The newest partition map that any node reports; empty if none does.
     pub ranges: Vec<ReportedRange>,
-    /// The other repartitions of the cluster that have not ended.
+    /// The cluster's other unfinished repartitions.
     pub others: Vec<RepartitionSummary>,
-    /// What the nodes know of the operation.
+    /// The operation's state on the nodes.
     pub known: Known,
     /// Why the nodes refused the last attempt to start or update it: catalogue code and details.
     pub refusal: Option<(String, String)>,
@@ -62,45 +61,41 @@ impl Observed {
     }
 }
 
-/// What the nodes know of an operation.
+/// The result of querying the nodes for an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Known {
-    /// No node answers.
+    /// No node responds.
     Silence,
-    /// Nodes answer, and know no such operation.
+    /// The nodes respond, and have no such operation.
     Nothing,
-    /// This.
     Report(Box<OperationReport>),
 }
 
-/// What the nodes say of an operation.
+/// The state of an operation, as the nodes report it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct OperationReport {
-    /// How far it is. Never `Paused`; see `settings`.
+    /// Never `Paused`; see `settings`.
     pub phase: RepartitionPhase,
-    /// Database that has the range.
+    /// Source database.
     pub source: String,
-    /// Database that gets it.
+    /// Target database.
     pub target: String,
-    /// Rows to copy; 0 while that is not known.
+    /// Rows to copy; 0 while unknown.
     pub rows_total: u64,
-    /// Rows copied.
     pub rows_copied: u64,
     /// Rows compared by the last verification.
     pub rows_verified: u64,
-    /// Epoch of the moved range after the cut-over; 0 if the node does not report it.
+    /// Epoch of the moved range after the cutover; 0 if the node does not report it.
     pub fencing_epoch: u64,
-    /// Cut-overs attempted.
+    /// Number of cutover attempts.
     pub cutovers: u32,
     /// Rows that differ.
     pub rows_mismatched: u64,
-    /// How long writes waited at the last cut-over.
+    /// Write pause during the last cutover.
     pub write_pause_millis: u64,
     /// Why it waits or has failed: catalogue code and details.
     pub cause: Option<(String, String)>,
-    /// When it began.
     pub started: Option<Timestamp>,
-    /// When it ended.
     pub finished: Option<Timestamp>,
     /// The settings in effect.
     pub settings: Settings,
@@ -145,9 +140,8 @@ impl Settings {
 /// An operation to be started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Start {
-    /// Its id.
     pub operation_id: String,
-    /// What it moves.
+    /// The slots to move, and their target.
     pub request: Request,
     /// Copy rate limit; 0 is unlimited.
     pub rows_per_second: u64,
@@ -179,48 +173,43 @@ impl Start {
     }
 }
 
-/// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Put the finalizer on the object.
+    /// Add the finalizer to the object.
     AddFinalizer,
-    /// Start the operation at the nodes; if it is there already, nothing happens.
+    /// Start the operation on the nodes. Has no effect if it already exists.
     Start(Start),
-    /// Replace its settings at the nodes.
+    /// Replace the operation's settings on the nodes.
     Update {
-        /// Its id.
         operation_id: String,
         /// The desired settings.
         settings: Settings,
     },
-    /// Cancel it at the nodes; if it has ended, nothing happens.
-    Cancel {
-        /// Its id.
-        operation_id: String,
-    },
-    /// Take the finalizer off.
+    /// Cancel the operation on the nodes. Has no effect if it has finished.
+    Cancel { operation_id: String },
+    /// Remove the finalizer.
     RemoveFinalizer,
 }
 
-/// What has to be done, what to say about it, and when to look again.
+/// The result of planning: actions, the new status and the requeue interval.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// In order.
+    /// In execution order.
     pub actions: Vec<Action>,
-    /// What to write to `/status`.
+    /// The value for `/status`.
     pub status: TimRepartitionStatus,
-    /// What is wrong just now, for Events and logs.
+    /// The current problem, for Events and logs.
     pub problem: Option<Report>,
-    /// When to look again at the latest.
+    /// Maximum delay until the next reconciliation.
     pub requeue: Duration,
 }
 
-/// The id of an object's operation at the nodes.
+/// Returns the ID of the object's operation on the nodes.
 pub fn operation_id(repartition: &TimRepartition) -> String {
     repartition.metadata.uid.clone().unwrap_or_default()
 }
 
-/// Makes the plan.
+/// Plans one reconciliation.
 pub fn plan(observed: &Observed) -> Plan {
     let before = observed.repartition.status.clone().unwrap_or_default();
     let deleting = observed.repartition.metadata.deletion_timestamp.is_some();
@@ -241,7 +230,7 @@ pub fn plan(observed: &Observed) -> Plan {
             actions.extend(next(observed, obstacle.is_some()));
         }
     }
-    // A refusal is said, and asked again: what was in the way may be gone.
+    // A refusal is reported and the start is retried, because its cause may be transient.
     let waiting = obstacle.or_else(|| {
         if ended || deleting {
             None
@@ -275,7 +264,7 @@ fn has_finalizer(observed: &Observed) -> bool {
         .any(|name| name == labels::FINALIZER)
 }
 
-/// The operation as the nodes know it, unless it is over.
+/// Returns the nodes' report of the operation, unless it has finished.
 fn running(observed: &Observed) -> Option<&OperationReport> {
     match &observed.known {
         Known::Report(report) if !report.phase.is_final() => Some(report),
@@ -292,7 +281,7 @@ fn next(observed: &Observed, waiting: bool) -> Option<Action> {
     if let Some(report) = running(observed) {
         return steer(observed, report);
     }
-    // An operation that was started and is not known any more is started again: its steps are found done.
+    // If the nodes have lost a started operation, start it again. They skip the completed steps.
     let spec = &observed.repartition.spec;
     if waiting || spec.paused || is_withdrawn(spec) || observed.known != Known::Nothing {
         return None;
@@ -342,13 +331,14 @@ fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Set
     (wanted != present).then_some(wanted)
 }
 
-/// Whether the source has given the range away already.
+/// Returns whether the cutover has happened.
 fn is_past_return(phase: RepartitionPhase) -> bool {
     use RepartitionPhase::{Cleaning, Completed, RolledBack, RollingBack, Switched};
     matches!(phase, Switched | Cleaning | Completed | RollingBack | RolledBack)
 }
 
-/// An object goes when its operation is over or cleared away, with its cluster, or at a deadline.
+/// Plans the deletion. The finalizer is removed once the operation has finished or been cleaned up, with the cluster,
+/// or at a deadline.
 fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Vec<Action>) {
     if !has_finalizer(observed) {
         return;

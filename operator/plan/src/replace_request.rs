@@ -7,7 +7,6 @@ use tim_crds::{TimCluster, labels};
 /// A request. It names one volume claim, so it takes effect once, however long the annotation stays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplaceRequest {
-    /// Name of the node.
     pub node: String,
     /// UID of the node's volume claim.
     pub claim_uid: String,

@@ -1,8 +1,7 @@
-//! Keys and certificates of a cluster: making them, judging them, and the form of the files that nodes read.
+//! Generates and validates a cluster's keys and certificates, and defines the files that nodes read them from.
 //!
-//! Both substrates use this: the operator puts the texts into Secrets, the supervisor into files. Randomness comes from
-//! the system's generator, time from the caller. Nothing here is ever displayed: private texts are wiped when dropped and
-//! have no `Debug` output.
+//! The operator stores them in Secrets, the local supervisor in files. Randomness comes from the operating system and
+//! the time from the caller. Private keys are zeroized on drop and have no `Debug` output.
 
 mod authority;
 mod keys;
@@ -21,7 +20,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use crate::observed::Certificate;
 
-/// File with the key ring, in the Secret and at the node.
+/// File name of the key ring, in the Secret and on the node.
 pub const KEY_RING_FILE: &str = "keyring.toml";
 /// File with the storage key.
 pub const STORAGE_KEY_FILE: &str = "storage.key";
@@ -29,49 +28,49 @@ pub const STORAGE_KEY_FILE: &str = "storage.key";
 pub const LINK_KEY_FILE: &str = "link.key";
 /// File with the seed of the cluster's Ed25519 key.
 pub const FEDERATION_KEY_FILE: &str = "cluster.key";
-/// The first administrator's token, in the Secret and at the node.
+/// File name of the first administrator's token, in the Secret and on the node.
 pub const ADMINISTRATOR_TOKEN_FILE: &str = "token";
-/// File with the authority's certificates: the present one first, then those that leaves may still lean on.
+/// File with the CA bundle: the current certificate first, then earlier ones that leaf certificates may still chain to.
 pub const AUTHORITY_FILE: &str = "ca.crt";
-/// File with the authority's key; nodes never get it.
+/// File with the CA's private key. Nodes never receive it.
 pub const AUTHORITY_KEY_FILE: &str = "ca.key";
 /// File with the operator's certificate.
 pub const OPERATOR_CERTIFICATE_FILE: &str = "operator.crt";
 /// File with the operator's key.
 pub const OPERATOR_KEY_FILE: &str = "operator.key";
 
-/// Certificate in a Secret of type `kubernetes.io/tls`, and in the folder that a node reads it from.
+/// File name of the certificate in a `kubernetes.io/tls` Secret and in the node's directory.
 pub const LISTENER_CERTIFICATE_FILE: &str = "tls.crt";
-/// The key beside it.
+/// File name of that certificate's private key.
 pub const LISTENER_KEY_FILE: &str = "tls.key";
 
 /// How long a node's certificate is valid.
 const LEAF_VALIDITY: SignedDuration = SignedDuration::from_hours(90 * 24);
-/// How long an authority is valid.
+/// How long a CA is valid.
 const AUTHORITY_VALIDITY: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
-/// An authority with less time than this left is made anew.
+/// A CA is renewed this long before it expires.
 const AUTHORITY_RENEWAL: SignedDuration = SignedDuration::from_hours(365 * 24);
-/// Certificates begin a little before now: clocks differ.
+/// Certificates are backdated by this much to allow for clock skew.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 
-/// Why a key or certificate could not be made or read. Nothing was changed.
+/// A key or certificate could not be generated or parsed. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
-    /// The library refused to make one. Retrying helps only if the system's random numbers were missing.
+    /// Generation failed. Retrying helps only if the random number generator was the cause.
     #[error("cannot issue a certificate: {0}")]
     Make(#[from] rcgen::Error),
-    /// A text is not PEM, or not a certificate. It stays so until the Secret or file is mended.
+    /// A text is not PEM, or not a certificate. Lasts until the Secret or file is fixed.
     #[error("not a certificate: {0}")]
     Read(String),
-    /// The system gives no random numbers. Retry.
+    /// The system's random number generator failed. Retryable.
     #[error("the system random number generator failed")]
     Random,
 }
 
-/// A file of a Secret: its name, and what is in it.
+/// The name and content of a file in a Secret.
 type File<'a> = (&'static str, &'a [u8]);
 
-/// Certificate and key in a Secret of type `kubernetes.io/tls`, each with its name; empty where it is missing.
+/// Returns the certificate and key of a `kubernetes.io/tls` Secret. A missing file is empty.
 pub fn listener_parts(secret: &Secret) -> (File<'_>, File<'_>) {
     let part = |name: &'static str| {
         let found = secret.data.as_ref().and_then(|data| data.get(name));
@@ -80,17 +79,17 @@ pub fn listener_parts(secret: &Secret) -> (File<'_>, File<'_>) {
     (part(LISTENER_CERTIFICATE_FILE), part(LISTENER_KEY_FILE))
 }
 
-/// The file of a node's certificate.
+/// Returns the file name of a node's certificate.
 pub fn certificate_file(node: &str) -> String {
     format!("{node}.crt")
 }
 
-/// The file of a node's key.
+/// Returns the file name of a node's private key.
 pub fn key_file(node: &str) -> String {
     format!("{node}.key")
 }
 
-/// When a certificate is to be renewed: after two thirds of its time.
+/// Returns when a certificate is due for renewal: after two thirds of its lifetime.
 pub fn renew_at(certificate: Certificate) -> Timestamp {
     let lifetime = certificate.not_after.duration_since(certificate.not_before);
     certificate
@@ -99,7 +98,7 @@ pub fn renew_at(certificate: Certificate) -> Timestamp {
         .unwrap_or(certificate.not_after)
 }
 
-/// When an authority is to be renewed.
+/// Returns when a CA is due for renewal.
 pub fn authority_renew_at(not_after: Timestamp) -> Timestamp {
     not_after.checked_sub(AUTHORITY_RENEWAL).unwrap_or(not_after)
 }

@@ -26,10 +26,9 @@ const EXPIRED_MAX: usize = 16;
 /// A backup counts for a scheduled time that is this much later, because the node's clock may be behind the operator's.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
 
-/// Everything that the schedule is planned from.
+/// The input of [`plan`].
 #[derive(Debug, Clone, Copy)]
 pub struct Observed<'a> {
-    /// The time.
     pub now: Timestamp,
     /// The cluster, with the status as it was last written.
     pub cluster: &'a TimCluster,
@@ -46,7 +45,6 @@ pub enum Action {
     Create(Box<TimBackup>),
     /// Sets `spec.deleteData`.
     Expire {
-        /// Name of the TimBackup.
         name: String,
         /// Its UID, so that a new object of that name is left alone.
         uid: String,
@@ -56,7 +54,7 @@ pub enum Action {
 /// The plan for a cluster's backups.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
-    /// Independent of each other.
+    /// Mutually independent.
     pub actions: Vec<Action>,
     /// The value of `status.backup`.
     pub summary: Option<BackupSummary>,
@@ -64,7 +62,7 @@ pub struct Plan {
     pub health: Option<Judgement>,
 }
 
-/// Makes the plan.
+/// Plans which backups to create and expire.
 pub fn plan(observed: Observed<'_>) -> Plan {
     let cluster = observed.cluster;
     let before = cluster.status.as_ref().and_then(|status| status.backup.clone());
@@ -73,7 +71,7 @@ pub fn plan(observed: Observed<'_>) -> Plan {
     if deleted.any(|backup| Some(backup_name(backup)) == before.last_successful_backup) {
         (before.last_successful_backup, before.last_successful_time) = (None, None);
     }
-    // TimBackups outlive their cluster, and say nothing about a later one of the same name.
+    // TimBackups outlive their cluster, and do not count for a later cluster of the same name.
     let born = cluster.metadata.creation_timestamp.as_ref();
     let born = born.map_or(Timestamp::UNIX_EPOCH, |time| time.0);
     let mut backups: Vec<&TimBackup> = observed.backups.iter().collect();

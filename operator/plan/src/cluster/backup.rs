@@ -97,7 +97,7 @@ pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
     Some(Report::new(&causes::RESTORE_ON_OLD_VOLUME, observation))
 }
 
-/// Reports a restore that takes long, and whether it has passed its deadline. A failed one is its pod's trouble.
+/// Reports a slow restore, and whether it has passed its deadline. A failed restore is reported through its pod.
 pub(super) fn slow_restore(observed: &Observed) -> Option<(Report, bool)> {
     if observed.nodes.iter().any(|node| node.trouble.is_some()) {
         return None;

@@ -1,4 +1,4 @@
-//! Certificates: there before the ordinal is, renewed before they end.
+//! Issues certificates before their nodes are created, and renews them before they expire.
 
 use crate::{
     action::{Action, SecretKind},
@@ -10,7 +10,7 @@ use crate::{
 
 use super::facts;
 
-/// Plans what is missing or due.
+/// Plans the certificates that are missing or due for renewal.
 pub(super) fn plan(observed: &Observed, intent: &Intent, actions: &mut Vec<Action>) {
     let secrets = &observed.secrets;
     if secrets.foreign.contains(&SecretKind::NodeTls) || secrets.foreign.contains(&SecretKind::Authority) {
@@ -32,7 +32,7 @@ pub(super) fn plan(observed: &Observed, intent: &Intent, actions: &mut Vec<Actio
     }
 }
 
-/// Names of the nodes that are there or about to be.
+/// Returns the names of existing and planned nodes.
 pub(super) fn holders(observed: &Observed, intent: &Intent) -> Vec<String> {
     let count = facts::kept_ordinals(observed).max(intent.replicas);
     (0..count)

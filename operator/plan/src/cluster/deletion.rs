@@ -1,5 +1,5 @@
-//! The end of a cluster: the nodes stop, what the spec retains stays, and the finalizer goes, at a deadline whatever
-//! happened.
+//! Cluster deletion: stops the nodes, keeps what the spec retains, and removes the finalizer by a deadline at the
+//! latest.
 
 use jiff::SignedDuration;
 use tim_crds::cluster::RetainPolicy;
@@ -11,7 +11,7 @@ use crate::{
     observed::Observed,
 };
 
-/// Seconds beyond drain and grace after which the finalizer goes although something is left.
+/// Seconds beyond the drain timeout and grace period after which the finalizer is removed even if objects remain.
 const SLACK_SECONDS: i64 = 60;
 
 /// Plans the next steps of the deletion.
@@ -33,8 +33,8 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
     if !stopped && !is_overdue(observed) {
         return actions;
     }
-    // Everything else belongs to the TimCluster and goes with it; the storage key has no owner, on purpose. It goes with
-    // the volumes where they hold all that it opens: declared databases stay, and nothing in them can be read without it.
+    // Everything else is owned by the TimCluster and garbage-collected. The storage key deliberately has no owner. It
+    // is deleted with the volumes only if they hold all data: declared databases remain, and are unreadable without it.
     let spec = &observed.cluster.spec;
     let only_volumes = spec.databases.is_empty()
         && observed

@@ -1,8 +1,8 @@
-//! Taking single nodes away on purpose, one at a time: scale-in, and replacement by another revision.
+//! Voluntary disruptions, one node at a time: scale-in, and replacement by another revision.
 //!
-//! A node is first drained, which it does only as long as somebody asks. So a change of mind needs no clean-up: nobody
-//! asks any more, and a node that the spec wants is told to serve. Nodes that do nothing for anybody are not drained:
-//! a broken revision never stands in the way of a corrected one.
+//! A node is drained first, and drains only while the request is repeated. Reverting the spec therefore needs no
+//! cleanup: the requests stop, and a wanted node is undrained. Broken nodes are not drained, so a broken revision never
+//! blocks a corrected one.
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, repartition::ROLLOUT_DEFERRED};
@@ -16,26 +16,25 @@ use crate::{
     observed::{Awaits, Node, NodePhase, Observed, ReportedState},
 };
 
-/// The one node that is being taken away.
+/// The node that is currently being disrupted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Focus {
-    /// Its name.
     pub node: String,
-    /// Its life.
+    /// UID of the node instance.
     pub uid: String,
-    /// When its drain began.
+    /// Start of the drain.
     pub started: Timestamp,
-    /// When its drain ends, if `onTimeout` is Force.
+    /// End of the drain, if `onTimeout` is Force.
     pub deadline: Timestamp,
-    /// Sessions when it began.
+    /// Number of sessions at the start of the drain.
     pub initial_sessions: u64,
-    /// Whether its ordinal goes too.
+    /// Whether its ordinal is removed too (scale-in).
     pub leaves_for_good: bool,
-    /// Whether it can be taken away now.
+    /// Whether the node can be deleted now.
     pub empty: bool,
 }
 
-/// Plans drains, undrains and replacements. Scale-in itself is a step of the workload, for a focus that is empty.
+/// Plans drains, undrains and replacements. The workload step scales in once the [`Focus`] is empty.
 pub(super) fn plan(
     observed: &Observed,
     intent: &Intent,
@@ -66,14 +65,14 @@ pub(super) fn plan(
     let focus = focus(observed, intent, node);
     let loses_volume = is_replaced(work, node, Stage::Drain);
     let leaves = focus.leaves_for_good || loses_volume;
-    // One that waits for its ordinal or its volume to go is asked on, or it would begin to serve again.
+    // Keep requesting the drain while the node waits for its ordinal or volume to be removed, or it would serve again.
     if !focus.empty || leaves && facts::is_draining(node) {
         let forced = observed.cluster.spec.drain.on_timeout == DrainTimeout::Force;
         actions.push(Action::Drain {
             node: node.name.clone(),
             uid: node.uid.clone(),
             deadline: forced.then_some(focus.deadline),
-            // The last one keeps the group's state for when it comes back.
+            // The last node keeps the control group's state for the next scale-out.
             leave_control_group: focus.leaves_for_good && node.ordinal > 0 || loses_volume,
         });
     } else if !leaves {
@@ -96,7 +95,7 @@ fn is_replaced(work: &Work, node: &Node, stage: Stage) -> bool {
     replacement.is_some_and(|replacement| replacement.request.node == node.name && replacement.stage == stage)
 }
 
-/// Why outdated nodes that work must keep running: a repartition is moving data.
+/// Reports that healthy outdated nodes must keep running because a repartition is moving data.
 pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
     let mut repartitions = observed.repartitions.iter();
     let running = repartitions.find(|repartition| repartition.defers_rollout)?;
@@ -113,7 +112,7 @@ pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
     outdated.then(|| Report::new(&ROLLOUT_DEFERRED, detail))
 }
 
-/// Nodes of a wrong revision that do nothing for anybody are made anew at once.
+/// Deletes broken nodes of an outdated revision without draining them.
 fn delete_broken(observed: &Observed, intent: &Intent, blocked: bool, actions: &mut Vec<Action>) {
     if blocked {
         return;
@@ -131,7 +130,7 @@ fn delete_broken(observed: &Observed, intent: &Intent, blocked: bool, actions: &
     }
 }
 
-/// Which node is taken away now: the one already begun with, else the next.
+/// Returns the node to disrupt: the one already being drained, or else the next.
 fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool, work: &Work) -> Option<&'a Node> {
     let has_reason = |node: &Node| {
         !facts::is_wanted(intent, node) && is_last(observed, node)
@@ -174,25 +173,26 @@ fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool, work: &Wor
         .filter(|node| work.rollout.hold.is_none() || is_unused(node))
         .max_by_key(|node| {
             let leads = node.report.as_ref().is_some_and(|report| report.leader);
-            // What does not serve anyway goes first, the leader of the control group last.
+            // Unhealthy nodes go first, the control group's leader last.
             (!facts::is_healthy(node), !leads, node.ordinal)
         })
 }
 
-/// Only the highest ordinal can be taken away.
+/// Returns whether the node has the highest ordinal, the only one that scale-in can remove.
 fn is_last(observed: &Observed, node: &Node) -> bool {
     node.ordinal + 1 == facts::kept_ordinals(observed)
 }
 
-/// Whether the node is out of service and no client depends on it.
+/// Returns whether the node is out of service and no client depends on it.
 fn is_unused(node: &Node) -> bool {
     let report = node.report.as_ref();
     !facts::is_healthy(node)
         && report.is_some_and(|report| report.state != ReportedState::Serving || report.sessions == 0)
 }
 
-/// A node that serves may go only if all others do. One that is not ready may go without that, or a cluster in trouble could not
-/// be mended; but while people are on it, it waits for those that were replaced before it: it may only have missed its probes.
+/// Returns whether the node may be disrupted. A healthy node requires all other nodes to be healthy. An unready node
+/// does not, or a degraded cluster could not be repaired. But while it has sessions it may only have missed its probes,
+/// so it waits for the nodes that were replaced before it.
 fn may_go(observed: &Observed, intent: &Intent, node: &Node) -> bool {
     if node.report.is_none() || node.phase != NodePhase::Running {
         return false;

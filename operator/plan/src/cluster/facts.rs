@@ -1,4 +1,4 @@
-//! Questions about an observation that several steps ask.
+//! Queries on an observation, shared by the planning steps.
 
 use std::borrow::Cow;
 
@@ -11,12 +11,12 @@ use crate::{
     observed::{Node, NodePhase, NodeReport, Observed, ReportedState, Termination},
 };
 
-/// A running node that has been silent for this long is taken for broken.
+/// A running node that has not responded for this long counts as broken.
 const SILENCE: SignedDuration = SignedDuration::from_secs(10);
 /// Time after its grace period that a pod may take to disappear. TIM-K123 quotes it.
 const TERMINATION_SLACK: SignedDuration = SignedDuration::from_secs(30);
 
-/// Whether users can use the node.
+/// Returns whether the node can serve clients.
 pub(super) fn is_healthy(node: &Node) -> bool {
     node.phase == NodePhase::Running
         && node.ready
@@ -26,8 +26,8 @@ pub(super) fn is_healthy(node: &Node) -> bool {
             .is_some_and(|report| report.state == ReportedState::Serving)
 }
 
-/// Whether the node does nothing for anybody, so that taking it away costs nothing: it does not start, has not joined,
-/// or has been silent for long.
+/// Returns whether the node can be deleted without affecting clients: it fails to start, has not joined, or has not
+/// responded for [`SILENCE`].
 pub(super) fn is_broken(observed: &Observed, node: &Node) -> bool {
     if node.ready || node.phase == NodePhase::Terminating {
         return false;
@@ -38,13 +38,13 @@ pub(super) fn is_broken(observed: &Observed, node: &Node) -> bool {
     }
 }
 
-/// Whether the node has not responded for long.
+/// Returns whether the node has not responded for [`SILENCE`].
 pub(super) fn is_silent(observed: &Observed, node: &Node) -> bool {
     node.silent_since
         .is_some_and(|since| observed.now.duration_since(since) >= SILENCE)
 }
 
-/// Whether the node is being emptied, or is empty.
+/// Returns whether the node is draining or drained.
 pub(super) fn is_draining(node: &Node) -> bool {
     node.phase == NodePhase::Running
         && node
@@ -61,7 +61,8 @@ pub(super) fn recorded_drain<'a>(observed: &'a Observed, node: &Node) -> Option<
         .find_map(|noted| noted.drain.as_ref())
 }
 
-/// Whether the operator is draining the node. A missed response does not end the drain, or its deadline would start again.
+/// Returns whether the operator is draining the node. A missed response does not end the drain, or its deadline would
+/// restart.
 pub(super) fn is_being_drained(observed: &Observed, node: &Node) -> bool {
     match &node.report {
         Some(report) => is_draining(node) && report.drain.as_ref().is_some_and(|drain| drain.id == node.uid),
@@ -79,7 +80,7 @@ pub(super) fn stuck_pods(observed: &Observed) -> impl Iterator<Item = (&String, 
     terminating.filter(|(_, pod)| observed.now.duration_since(pod.deadline) >= TERMINATION_SLACK)
 }
 
-/// Whether the node's pod is stuck and does not respond, as on a dead machine.
+/// Returns whether the node's pod is stuck terminating and unresponsive, as on a dead machine.
 pub(super) fn is_lost(observed: &Observed, node: &Node) -> bool {
     node.report.is_none() && stuck_pods(observed).any(|(name, _)| *name == node.name)
 }
@@ -95,8 +96,8 @@ pub(super) fn without_surplus_lost_nodes<'a>(observed: &'a Observed, intent: &In
     Cow::Owned(remaining)
 }
 
-/// Whether a node is stopping, so that no other may be taken away. A lost node counts only while the control group needs its
-/// vote or no other node would be left to serve.
+/// Returns whether a node is stopping, which blocks other disruptions. A lost node counts only while the control group
+/// needs its vote or no other node would be left to serve.
 pub(super) fn is_any_stopping(observed: &Observed, intent: &Intent) -> bool {
     let one_stays = observed
         .nodes
@@ -109,17 +110,17 @@ pub(super) fn is_any_stopping(observed: &Observed, intent: &Intent) -> bool {
     terminating.any(|node| !is_lost(observed, node) || may_be_voter(observed, &node.name) || !one_stays)
 }
 
-/// Whether the node is a control group voter, or no node can tell.
+/// Returns whether the node is a control group voter, or true if no node reports the voters.
 pub(super) fn may_be_voter(observed: &Observed, node: &str) -> bool {
     best_group_report(observed).is_none_or(|report| report.voters.iter().any(|voter| voter == node))
 }
 
-/// Whether any node knows a leader of the control group.
+/// Returns whether any node reports a control group leader.
 pub(super) fn has_leader(observed: &Observed) -> bool {
     reports(observed).any(|report| report.knows_leader)
 }
 
-/// Whether a drain that was asked for has nothing left to do.
+/// Returns whether a requested drain is complete.
 pub(super) fn is_drained(node: &Node) -> bool {
     node.report.as_ref().is_some_and(|report| {
         report.state == ReportedState::Left
@@ -130,12 +131,12 @@ pub(super) fn is_drained(node: &Node) -> bool {
     })
 }
 
-/// Whether the spec wants that ordinal.
+/// Returns whether the node's ordinal is below the desired replica count.
 pub(super) fn is_wanted(intent: &Intent, node: &Node) -> bool {
     node.ordinal < intent.replicas
 }
 
-/// How many ordinals the workload keeps; without a workload as many as there are nodes of.
+/// Returns the workload's replica count. Without a workload, derives it from the existing nodes.
 pub(super) fn kept_ordinals(observed: &Observed) -> u32 {
     match &observed.workload {
         Some(workload) => workload.replicas,
@@ -148,14 +149,14 @@ pub(super) fn kept_ordinals(observed: &Observed) -> u32 {
     }
 }
 
-/// The report that knows the control group best.
+/// Returns the report with the most recent control group state.
 pub(super) fn best_group_report(observed: &Observed) -> Option<&NodeReport> {
     reports(observed)
         .filter(|report| !report.voters.is_empty())
         .max_by_key(|report| report.applied_index)
 }
 
-/// The report that knows the newest map.
+/// Returns the report with the newest partition map.
 pub(super) fn best_map_report(observed: &Observed) -> Option<&NodeReport> {
     reports(observed)
         .filter(|report| !report.ranges.is_empty())
@@ -166,7 +167,7 @@ fn reports(observed: &Observed) -> impl Iterator<Item = &NodeReport> {
     observed.nodes.iter().filter_map(|node| node.report.as_ref())
 }
 
-/// The wanted ordinals of which there is no node.
+/// Returns the desired ordinals that have no node.
 pub(super) fn missing_ordinals(observed: &Observed, intent: &Intent) -> Vec<u32> {
     (0..intent.replicas)
         .filter(|ordinal| !observed.nodes.iter().any(|node| node.ordinal == *ordinal))
@@ -184,7 +185,7 @@ pub(super) fn uncreated(observed: &Observed, intent: &Intent) -> Vec<String> {
         .collect()
 }
 
-/// Voters of the control group whose node is gone for good: no node, and no ordinal that would bring it back.
+/// Returns the control group voters that have neither a node nor an ordinal that would recreate one.
 pub(super) fn lost_voters(observed: &Observed, intent: &Intent) -> Vec<String> {
     let kept = kept_ordinals(observed).max(intent.replicas);
     let Some(report) = best_group_report(observed) else {

@@ -31,7 +31,6 @@ const STEPS_SHOWN_MAX: usize = 16;
 /// How long after a step has completed the nodes may still report the earlier map.
 const MAP_LAG: SignedDuration = SignedDuration::from_secs(10);
 
-/// The result of planning the layout.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) status: Option<LayoutPlan>,
@@ -69,7 +68,7 @@ impl Step<'_> {
         status.map(|status| status.phase).unwrap_or_default()
     }
 
-    /// Whether it has ended and is not being deleted.
+    /// Returns whether the step has finished and is not being deleted.
     fn is_history(self) -> bool {
         self.phase().is_final() && self.object.metadata.deletion_timestamp.is_none()
     }
@@ -176,7 +175,7 @@ fn first_step(
     // The map changed before the step could start, so it might wait forever.
     let is_stale = step.object.status.as_ref().is_some_and(is_blocked)
         && remaining.first().map(Movement::operation).as_ref() != Some(&spec.operation);
-    // An operation that no longer fits the map has taken effect, even if its status does not say so yet.
+    // An operation that does not fit the map has taken effect, even if its status does not show that yet.
     let is_needless =
         !step.has_cut_over() && describe(&spec.operation, ranges).is_ok_and(|own| !remaining.contains(&own));
     match stored {

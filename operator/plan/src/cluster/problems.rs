@@ -1,4 +1,4 @@
-//! What stands in the way, in the words of the catalogue.
+//! Detects problems that block or degrade a cluster, and reports them with catalogue codes.
 
 use jiff::SignedDuration;
 use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
@@ -12,7 +12,7 @@ use crate::{
     observed::{Dsn, ListenerCertificate, Node, NodePhase, Observed},
 };
 
-/// Schemes of a DSN that nodes understand.
+/// DSN schemes that nodes support.
 const SCHEMES: [&str; 5] = ["sqlite", "postgres", "postgresql", "mysql", "mariadb"];
 
 /// Time allowed for creating a pod, and again for starting its containers. TIM-K112 quotes it.
@@ -24,7 +24,6 @@ const ATTEMPTS_UNTIL_STALLED: u32 = 3;
 /// Condition that is false while a pod is missing. Its transition time starts the progress deadline.
 pub(super) const NODES_CREATED: &str = "NodesCreated";
 
-/// One thing that is wrong.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Problem {
     pub(super) report: Report,
@@ -35,7 +34,7 @@ pub(super) struct Problem {
     pub(super) stalls: bool,
 }
 
-/// Which condition speaks of it.
+/// Selects the condition that reports a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Area {
     Spec,
@@ -71,13 +70,13 @@ impl Problem {
         }
     }
 
-    /// Whether nothing will change until somebody acts.
+    /// Returns whether the problem blocks all progress until an administrator acts.
     pub(super) fn stays(&self) -> bool {
         self.blocks && self.stalls
     }
 }
 
-/// Everything that is wrong, the gravest first.
+/// Returns all problems, the most severe first.
 pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     let mut problems = Vec::new();
     if intent.deleting {
@@ -153,7 +152,7 @@ fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     }
 }
 
-/// Whether nodes may have stored something: then a missing storage key is a loss and not a beginning.
+/// Returns whether nodes may have stored data. If so, a missing storage key is lost and must not be generated.
 pub(super) fn has_been_made(observed: &Observed) -> bool {
     let status = observed.cluster.status.as_ref();
     observed.workload.is_some()
@@ -225,7 +224,8 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
     removed_databases(observed, problems);
 }
 
-/// A node that starts would wait for a certificate that clients believe: none is taken away while there is no such.
+/// Reports missing or unusable listener certificates. They block disruptions, because a starting node would wait for
+/// them.
 fn listener_certificates(observed: &Observed, problems: &mut Vec<Problem>) {
     for (listener, secret) in observed.cluster.spec.certificate_secrets() {
         let (cause, reason) = match observed.listener_certificates.get(&listener) {
@@ -264,7 +264,7 @@ fn removed_databases(observed: &Observed, problems: &mut Vec<Problem>) {
         repartitions: &observed.repartitions,
     };
     let mut needed = usage.needed().into_iter();
-    // Its DSN is not known any more, so a node that restarts could not open it.
+    // Its DSN is gone, so a restarted node could not open it.
     if let Some(database) = needed.find(|name| is_removed(name) && !observed.databases.contains_key(*name)) {
         let report = Report::new(
             &storage::UNKNOWN_DATABASE,
@@ -381,7 +381,7 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     ))
 }
 
-/// A node speaks in codes of the same catalogue.
+/// Converts a node's error code and details to a report. Nodes use the same catalogue.
 fn relayed(code: &str, details: &str) -> Report {
     Report::new(
         tim_catalogue::find(code).unwrap_or(&node::NODE_UNREACHABLE),

@@ -19,10 +19,10 @@ pub(super) struct Replacement {
     pub(super) stage: Stage,
 }
 
-/// What a replacement does next.
+/// The next step of a replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It waits for this, and an administrator can do that.
+    /// Blocked: the reason, and the remedy.
     Waiting(&'static str, &'static str),
     /// The node is running and must be drained.
     Drain,

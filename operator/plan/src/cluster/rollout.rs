@@ -17,7 +17,7 @@ use crate::{
 /// Reason of the Progressing condition outside the maintenance windows.
 pub(super) const OUTSIDE_WINDOW: &str = "OutsideMaintenanceWindow";
 
-/// What `spec.rollout` allows now.
+/// The pacing decision from `spec.rollout`.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) status: Option<RolloutStatus>,
@@ -117,7 +117,7 @@ fn progress(observed: &Observed, intent: &Intent, updated: &[&Node]) -> RolloutS
     }
 }
 
-/// Whether the spec has returned to the last revision that all nodes ran.
+/// Returns whether the spec has returned to the last revision that all nodes ran.
 fn is_rollback(observed: &Observed, intent: &Intent, outdated: &[&Node]) -> bool {
     let status = observed.cluster.status.as_ref();
     let is_restart =

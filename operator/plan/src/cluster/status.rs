@@ -1,4 +1,4 @@
-//! What is said about a cluster: counts, nodes, conditions, and one word with a reason for humans.
+//! Builds a cluster's status: counts, nodes, conditions, and the human-readable phase.
 
 mod conditions;
 mod data_centers;
@@ -19,12 +19,12 @@ use crate::{
     trust,
 };
 
-/// Ranges shown at most; beyond that only their number is.
+/// Maximum number of ranges listed. Above it, only the count is shown.
 const RANGES_SHOWN_MAX: usize = 64;
-/// Names of waiting repartitions shown at most.
+/// Maximum number of queued repartitions listed.
 const QUEUED_SHOWN_MAX: usize = 100;
 
-/// Everything the parts of the status are made from.
+/// The inputs shared by all parts of the status.
 struct Picture<'a> {
     observed: &'a Observed,
     intent: &'a Intent,
@@ -32,13 +32,12 @@ struct Picture<'a> {
     work: &'a Work,
     /// The planned actions, without those that have failed or are held back.
     actions: &'a [Action],
-    /// Nodes of wanted ordinals that users can use.
+    /// Number of healthy nodes with a desired ordinal.
     healthy: usize,
-    /// All nodes are as the spec wants them.
+    /// Whether all nodes match the spec.
     settled: bool,
 }
 
-/// Makes the status.
 pub(super) fn build(
     observed: &Observed,
     intent: &Intent,
@@ -111,7 +110,7 @@ pub(super) fn build(
     }
 }
 
-/// Whether the status says that something is under way.
+/// Returns whether the status shows a change in progress.
 pub(super) fn is_busy(status: &TimClusterStatus) -> bool {
     let mut reasons = status.conditions.iter().map(|condition| &condition.reason);
     is_true(&status.conditions, "Progressing") && !reasons.any(|reason| reason == rollout::OUTSIDE_WINDOW)
@@ -131,7 +130,7 @@ fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
 
-/// The version, once all nodes run the same.
+/// Returns the version once all nodes run the same one.
 fn version(picture: &Picture<'_>) -> Option<String> {
     if !picture.settled {
         return None;
@@ -146,7 +145,7 @@ fn version(picture: &Picture<'_>) -> Option<String> {
     (!first.is_empty() && versions.all(|version| version == first)).then(|| first.clone())
 }
 
-/// As the nodes report it; what was known stays while nobody answers.
+/// Returns the partition map that the nodes report, or `before` while none responds.
 fn partitions(observed: &Observed, before: Option<Partitions>) -> Option<Partitions> {
     let known = facts::best_map_report(observed).map(|report| {
         let map: Vec<PartitionRange> = report

@@ -12,13 +12,13 @@ use crate::{
     trust::STORAGE_KEYS_MAX,
 };
 
-/// The level from which every node reads a ring of several keys.
+/// The feature level from which every node can read a ring of several keys.
 const FEATURE_LEVEL: u32 = 2;
 
 /// Length limit of `status.storageKey.message`.
 const MESSAGE_CHARACTERS_MAX: usize = 512;
 
-/// What to do about the annotation.
+/// The decision on the rotation annotation.
 enum Request {
     Met,
     Append(u32),
@@ -49,7 +49,7 @@ fn request(observed: &Observed) -> Request {
 
 fn check(observed: &Observed, ring: KeyRing, generation: u32) -> Request {
     let secret = provided_key::location(&observed.cluster).name;
-    // Its real source would restore the Secret, and so destroy the only copy of the new key.
+    // An external secret manager would revert the Secret, destroying the only copy of the new key.
     if !ring.managed || observed.cluster.spec.storage_key_secret_ref.is_some() {
         return Request::Refuse(format!(
             "Secret {secret} is not managed by the operator; append the new key at the Secret's source"

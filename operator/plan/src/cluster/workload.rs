@@ -1,4 +1,4 @@
-//! The workload itself: made, changed, scaled out at once and in by one ordinal at a time.
+//! Creates and updates the workload. Scale-out is immediate; scale-in removes one ordinal at a time.
 
 use super::{Work, facts, volumes, waits::Wait};
 use crate::{
@@ -9,8 +9,8 @@ use crate::{
     steps,
 };
 
-/// Plans the workload's shape: that it is there, its template, more ordinals. New templates come before the nodes that
-/// are made anew, or they would be made of the old one. Says whether it is written.
+/// Plans the workload's creation, template and scale-out, and returns whether it is written. The template must be
+/// written before nodes are deleted, or they would be recreated from the old one.
 pub(super) fn shape(
     observed: &Observed,
     intent: &Intent,
@@ -20,7 +20,7 @@ pub(super) fn shape(
 ) -> bool {
     let Some(workload) = &observed.workload else {
         if !blocked {
-            // Nodes may be there without it: it was orphaned, or deleted by hand.
+            // Nodes can exist without a workload if it was orphaned or deleted by hand.
             let replicas = facts::kept_ordinals(observed).max(intent.replicas);
             actions.push(Action::ApplyWorkload {
                 replicas,
@@ -71,7 +71,7 @@ pub(super) fn shape(
     false
 }
 
-/// Plans the step down to one ordinal less, when its node is empty.
+/// Plans the removal of the highest ordinal once its node is drained.
 pub(super) fn scale_in(observed: &Observed, intent: &Intent, work: &mut Work, actions: &mut Vec<Action>) {
     let Some(workload) = observed
         .workload
@@ -92,7 +92,7 @@ fn apply(workload: &Workload, replicas: u32, actions: &mut Vec<Action>) {
     });
 }
 
-/// The highest ordinal may go when its node is empty or gone, and the control group does not count on it any more.
+/// Returns whether the highest ordinal can be removed: its node is drained or gone, and is not a control group voter.
 fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work: &mut Work) -> bool {
     let last = workload.replicas - 1;
     let name = names::node(&intent.name, last);
@@ -105,12 +105,12 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
     if facts::is_any_stopping(observed, intent) || !empty {
         return false;
     }
-    // With the last node the group is laid to rest as a whole; its volume keeps the state.
+    // Scaling to zero stops the whole control group. The last node's volume keeps its state.
     if intent.replicas == 0 {
         return true;
     }
     let Some(report) = facts::best_group_report(observed) else {
-        // Nobody can tell. Only a cluster that never got as far as a map has no group to be counted on.
+        // No node reports the voters. Only a cluster that never had a partition map is known to have no control group.
         let began = observed
             .cluster
             .status
@@ -132,7 +132,7 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
     !counted_on
 }
 
-/// Voters that are gone, or about to go with their ordinal, are taken out of the control group by a node that stays.
+/// Asks a remaining node to remove the voters that are gone or about to be scaled in.
 pub(super) fn remove_lost_voters(
     observed: &Observed,
     intent: &Intent,
@@ -152,11 +152,11 @@ pub(super) fn remove_lost_voters(
     };
     let mut lost = facts::lost_voters(observed, intent);
     let kept = facts::kept_ordinals(observed);
-    // The next to go: its node is gone or cannot leave by itself.
+    // Add the next ordinal to be removed, if its node is gone or cannot leave by itself.
     if let Some(last) = kept.checked_sub(1).filter(|last| !stays(*last)) {
         let name = names::node(&intent.name, last);
         let node = observed.nodes.iter().find(|node| node.ordinal == last);
-        // Empty, or out of time, or gone: it has had its chance to leave by itself.
+        // A node that is drained, timed out or gone has had its chance to leave by itself.
         let out_of_time = work
             .focus
             .as_ref()

@@ -20,7 +20,7 @@ use crate::{
     trust,
 };
 
-/// Key and file of the configuration.
+/// Secret key and file name of the configuration.
 pub(super) const NODE_TOML: &str = "node.toml";
 
 /// Returns the key and file name of the copy of `config.secretRefs[index]`.
@@ -72,7 +72,7 @@ pub(super) fn secret(source: &Source<'_>, files: &BTreeMap<String, String>) -> V
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "data": data})
 }
 
-/// The same for all nodes. Each takes its name, address, IP families and zone from its pod.
+/// Renders the file shared by all nodes. Each takes its name, address, IP families and zone from its pod.
 fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
     let any = |port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");

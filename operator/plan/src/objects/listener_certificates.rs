@@ -1,4 +1,4 @@
-//! Certificates that others have issued for a listener: a volume of each Secret, and where the node finds it.
+//! Volumes and settings for externally issued listener certificates.
 
 use serde_json::{Value, json};
 use tim_crds::cluster::ListenerName;
@@ -39,7 +39,7 @@ pub(super) fn mounts(source: &Source<'_>) -> Vec<Value> {
         .collect()
 }
 
-/// Whole, never by subPath, which does not refresh.
+/// Each Secret is mounted whole, because the kubelet does not refresh a `subPath` mount.
 pub(super) fn volumes(source: &Source<'_>) -> Vec<Value> {
     let secrets = source.cluster.spec.certificate_secrets();
     secrets

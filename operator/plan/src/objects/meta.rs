@@ -1,4 +1,4 @@
-//! What all objects of a cluster have in common.
+//! Metadata shared by all objects of a cluster.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use tim_crds::{TimCluster, labels};
 use super::Source;
 use crate::{intent::selector, ownership::controller_reference};
 
-/// Metadata of an object that belongs to the cluster and goes with it.
+/// Returns the metadata of an object that the cluster owns.
 pub(super) fn metadata(source: &Source<'_>, name: &str) -> Value {
     cluster_metadata(source.cluster, name)
 }
@@ -25,14 +25,14 @@ pub(super) fn cluster_metadata(cluster: &TimCluster, name: &str) -> Value {
     metadata
 }
 
-/// Labels of every object.
+/// Returns the labels of every object.
 pub(super) fn all_labels(cluster: &TimCluster) -> BTreeMap<&'static str, String> {
     let mut all: BTreeMap<_, _> = selector(cluster).into_iter().collect();
     all.insert(labels::LABEL_MANAGED_BY, labels::MANAGER.to_owned());
     all
 }
 
-/// Labels by which the nodes are found.
+/// Returns the labels that select the nodes.
 pub(super) fn selector_labels(source: &Source<'_>) -> BTreeMap<&'static str, String> {
     selector(source.cluster).into_iter().collect()
 }

@@ -1,5 +1,5 @@
-//! The user's overlay over the operator's pod template, merged as `kubectl patch --type strategic` would: objects key by
-//! key, null removes, lists of named things by name, other lists replaced.
+//! Merges `pod.overlay` into the pod template like `kubectl patch --type strategic`: maps merge by key, null removes a
+//! field, keyed lists merge by their key, and other lists are replaced.
 //!
 //! Client-side `kubectl apply` drops nulls, so the directives `$patch: delete` and `$patch: replace` are supported too.
 
@@ -11,7 +11,7 @@ fn is_removed(value: &Value) -> bool {
     value.is_null() || value[DIRECTIVE] == "delete"
 }
 
-/// By which field entries of a list are told apart.
+/// Returns the field that identifies the entries of a list.
 fn merge_key(list: &str) -> Option<&'static str> {
     Some(match list {
         "containers" | "initContainers" | "ephemeralContainers" | "volumes" | "env" | "imagePullSecrets" => {
@@ -26,7 +26,7 @@ fn merge_key(list: &str) -> Option<&'static str> {
     })
 }
 
-/// `below` with `above` merged into it.
+/// Returns `below` with `above` merged into it.
 pub(super) fn merged(mut below: Value, above: &Value) -> Value {
     merge(&mut below, above, "");
     below
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn named_things_merge_by_name_and_others_are_replaced() {
+    fn keyed_lists_merge_and_other_lists_are_replaced() {
         let below = json!({"spec": {
             "containers": [{"name": "node", "image": "a", "args": ["x"], "env": [{"name": "A", "value": "1"}]}],
             "tolerations": [{"key": "old"}],

@@ -1,4 +1,4 @@
-//! The pod of a node: one container that may do nothing but run, files from Secrets that refresh while it runs.
+//! A node's pod: one unprivileged container, with Secret volumes that refresh while it runs.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use serde_json::{Value, json};
@@ -22,10 +22,10 @@ const FS_GROUP: u32 = 65532;
 /// Mode of files with secrets: owner and group may read.
 pub(super) const SECRET_MODE: u32 = 0o440;
 
-/// The pod template, with the user's overlay.
+/// Returns the pod template with the user's overlay.
 ///
 /// # Errors
-/// The overlay makes something else than a pod of it (`TIM-C102`).
+/// The result is not a valid pod template (`TIM-C102`).
 pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
     let mut own = json!({
         "metadata": {"labels": pod_labels(source)},
@@ -56,7 +56,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
     }
     requests::add_defaults(&mut merged["spec"], CONTAINER);
     super::backup::add_to_pod(source, &mut merged["spec"]);
-    // By these the nodes are found and told apart, whatever the overlay says.
+    // These labels select the nodes and identify their revision, so the overlay cannot change them.
     for (label, value) in pod_labels(source) {
         merged["metadata"]["labels"][label] = value.into();
     }
@@ -65,7 +65,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
 }
 
 fn security_context(source: &Source<'_>) -> Value {
-    /// Ports below this one are for the superuser alone, unless the pod says otherwise.
+    /// Binding a lower port requires root, unless the pod's sysctl allows it.
     const PRIVILEGED_BELOW: u16 = 1_024;
     let mut context = json!({
         "runAsNonRoot": true,
@@ -79,7 +79,7 @@ fn security_context(source: &Source<'_>) -> Value {
         .map(|name| source.cluster.spec.listener(name))
         .into_iter();
     if listeners.any(|listener| listener.port < PRIVILEGED_BELOW) {
-        // Browsers expect 443. Counts within the pod alone, and the level "restricted" allows it.
+        // Allows port 443. The sysctl affects only the pod, and the "restricted" Pod Security Standard permits it.
         context["sysctls"] = json!([{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]);
     }
     context
@@ -91,7 +91,7 @@ fn pod_labels(source: &Source<'_>) -> std::collections::BTreeMap<&'static str, S
     all
 }
 
-/// Nodes keep apart from each other where they can; they start all the same where they cannot.
+/// Returns soft topology spread constraints, so that pods are still scheduled if they cannot be spread.
 fn spread(source: &Source<'_>) -> Value {
     ["topology.kubernetes.io/zone", "kubernetes.io/hostname"]
         .into_iter()
@@ -122,12 +122,12 @@ fn container(source: &Source<'_>) -> Value {
             {"name": "peer", "containerPort": PEER_PORT, "protocol": "TCP"},
             {"name": "gossip", "containerPort": PEER_PORT, "protocol": "UDP"},
         ],
-        // Slow beginnings (a database that is not there yet) are the readiness probe's business, not a reason to kill.
+        // A slow start, such as waiting for a database, affects only readiness and must not restart the container.
         "startupProbe": probe(source, "/healthz", 1, 60),
-        // A process that has not answered for 10 s is killed: its sessions are better off elsewhere.
+        // Restart a process that has not responded for 10 s, so that its clients reconnect to other nodes.
         "livenessProbe": probe(source, "/healthz", 2, 5),
         "readinessProbe": probe(source, "/readyz", 1, 2),
-        // The same drain as by the operator's call, so that an eviction loses nothing either.
+        // Evictions get the same drain as the operator's own disruptions.
         "lifecycle": {"preStop": {"exec": {"command": drain_command(source)}}},
         "securityContext": {
             "allowPrivilegeEscalation": false,
@@ -148,7 +148,7 @@ fn container(source: &Source<'_>) -> Value {
     container
 }
 
-/// The drain takes as long as the spec lets it; the grace of the pod is longer by a rule of the resource.
+/// Returns the preStop command. A CRD rule ensures that the pod's grace period exceeds the drain timeout.
 fn drain_command(source: &Source<'_>) -> Vec<String> {
     let limit = source.cluster.spec.drain.timeout_seconds.to_string();
     let mut command = vec![paths::PROGRAM.to_owned()];
@@ -172,7 +172,8 @@ fn command_line(source: &Source<'_>, words: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// Who this node is. Peers reach it by its address: a name in DNS is known to others only after their caches forget.
+/// Returns the variables that identify the node. It advertises its IP address, because cached DNS records would delay
+/// peers.
 fn environment(source: &Source<'_>) -> Value {
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
@@ -195,7 +196,7 @@ fn environment(source: &Source<'_>) -> Value {
 }
 
 fn probe(source: &Source<'_>, path: &str, period_seconds: u32, failures: u32) -> Value {
-    /// How long an answer may take.
+    /// Timeout of one probe.
     const TIMEOUT_SECONDS: u32 = 2;
     let tls = source.cluster.spec.listener(ListenerName::Admin).tls;
     json!({
@@ -223,7 +224,7 @@ fn mounts(source: &Source<'_>) -> Value {
     }
     let mount = |(name, path, read_only)| {
         let mut mount = json!({"name": name, "mountPath": path});
-        // A false that is written would not come back, and look like somebody's edit.
+        // The API server omits `false`, which would then look like drift.
         if read_only {
             mount["readOnly"] = true.into();
         }
@@ -269,9 +270,9 @@ fn volumes(source: &Source<'_>) -> Value {
             "defaultMode": SECRET_MODE,
             "items": [{"key": storage_key.key, "path": trust::STORAGE_KEY_FILE}],
         }}),
-        // Whole, never by subPath, which does not refresh.
+        // Mounted whole, because the kubelet does not refresh a `subPath` mount.
         json!({"name": "tls", "secret": {"secretName": secret(SecretKind::NodeTls), "defaultMode": SECRET_MODE}}),
-        // Only who administers misses it: a Secret that is being made anew keeps no node from starting.
+        // Optional: only the admin API needs it, so a node can start while the Secret is being recreated.
         json!({"name": "administrator", "secret": {
             "secretName": secret(SecretKind::Administrator),
             "defaultMode": SECRET_MODE,

@@ -1,4 +1,4 @@
-//! What limits the nodes: their ServiceAccount, the PodDisruptionBudget, the NetworkPolicy.
+//! The nodes' ServiceAccount, PodDisruptionBudget and NetworkPolicy.
 
 use serde_json::{Value, json};
 use tim_crds::{
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::names;
 
-/// Nodes ask nothing of the API server: their account has no token.
+/// Nodes do not use the Kubernetes API, so no token is mounted.
 pub(super) fn service_account(source: &Source<'_>) -> Value {
     let mut metadata = metadata(source, &names::node_objects(&source.intent.name));
     let annotations = &source.cluster.spec.pod.service_account_annotations;
@@ -25,8 +25,7 @@ pub(super) fn service_account(source: &Source<'_>) -> Value {
     })
 }
 
-/// Evictions drain nodes; a node that is not ready anyway may always be evicted, or a broken one would block the drain
-/// of its machine.
+/// An unready pod can always be evicted. Otherwise a broken node would block the drain of its machine.
 pub(super) fn disruption_budget(source: &Source<'_>) -> Value {
     json!({
         "apiVersion": "policy/v1",
@@ -40,8 +39,8 @@ pub(super) fn disruption_budget(source: &Source<'_>) -> Value {
     })
 }
 
-/// Who may reach the nodes: clients as the spec says, peers and the operator, and everybody in the Kubernetes cluster for
-/// health and metrics. What nodes reach is not limited: the addresses of databases are known to Secrets only.
+/// Allows ingress from clients as the spec defines, from peers and the operator, and from any pod for health and
+/// metrics. Egress is unrestricted, because database addresses are only in Secrets.
 pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
     let policy = &source.cluster.spec.network_policy;
     if !policy.enabled {

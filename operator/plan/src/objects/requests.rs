@@ -1,15 +1,15 @@
-//! What a node reserves where its user says nothing.
+//! Default resource requests.
 //!
-//! A pod that reserves nothing gets only the processor time that all others leave over, and is the first to be evicted. A node
-//! then stands still for seconds beside any busy neighbour, and its peers take it for dead.
+//! A pod without requests gets only leftover CPU time and is evicted first. Beside a busy neighbour, its node stalls
+//! for seconds and its peers mark it as failed.
 
 use serde_json::Value;
 
-/// Small enough for a trial on one machine. No limits go with them: a node uses what is free.
+/// Small enough for a trial on one machine. There are no default limits.
 const DEFAULTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "128Mi")];
 
-/// Adds a request to the container of that name for each resource that neither it nor its pod names. A limit counts as well:
-/// Kubernetes takes it for the request, and refuses a request above it.
+/// Adds a default request to the named container for each resource that neither it nor its pod sets. A limit counts as
+/// set: Kubernetes defaults the request to it, and rejects a higher request.
 pub(super) fn add_defaults(pod_spec: &mut Value, container: &str) {
     let of_pod = pod_spec["resources"].clone();
     let containers = pod_spec.get_mut("containers").and_then(Value::as_array_mut);

@@ -1,4 +1,4 @@
-//! Services: for the nodes among themselves, for clients, for administrators.
+//! A cluster's Services.
 
 use serde_json::{Value, json};
 use tim_crds::cluster::{ListenerName, PEER_PORT, ServiceType};
@@ -12,7 +12,7 @@ use crate::names;
 /// Label that the StatefulSet controller sets on each pod.
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
-/// Headless, with nodes that are not ready: they have to find each other in order to become so.
+/// Headless. Includes unready pods, because nodes must find each other to become ready.
 pub(super) fn nodes(source: &Source<'_>) -> Value {
     service(
         source,
@@ -28,7 +28,7 @@ pub(super) fn nodes(source: &Source<'_>) -> Value {
     )
 }
 
-/// For clients: only nodes that are ready.
+/// Routes clients to ready nodes only.
 pub(super) fn client(source: &Source<'_>) -> Value {
     let protocol = if source.cluster.spec.listener(ListenerName::Client).tls {
         "kubernetes.io/wss"
@@ -44,7 +44,7 @@ pub(super) fn client(source: &Source<'_>) -> Value {
     )
 }
 
-/// For administrators and metrics.
+/// For the admin API and metrics.
 pub(super) fn admin(source: &Source<'_>) -> Value {
     let protocol = if source.cluster.spec.listener(ListenerName::Admin).tls {
         "https"

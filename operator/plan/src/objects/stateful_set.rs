@@ -1,4 +1,4 @@
-//! The StatefulSet: all ordinals at once, and nothing replaced by itself; the plan sets the pace.
+//! The StatefulSet. It starts pods in parallel and never replaces them itself; the planner paces updates.
 
 use serde_json::{Value, json};
 use tim_catalogue::Report;
@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{common_metadata, names};
 
-/// Old templates kept by the controller; the plan does not go back by itself.
+/// Old templates that the controller keeps. The planner never rolls back to them.
 const HISTORY: u32 = 2;
 
-/// Without `replicas`, which is set when it is written.
+/// Returns the StatefulSet without `replicas`, which is set when it is applied.
 pub(super) fn stateful_set(source: &Source<'_>) -> Result<Value, Report> {
     let name = &source.intent.name;
     let mut metadata = metadata(source, &names::workload(name));

@@ -164,7 +164,7 @@ fn every_object_belongs_to_the_cluster_and_carries_its_hash() {
 }
 
 #[test]
-fn the_number_of_replicas_does_not_change_the_hash_and_everything_else_does() {
+fn workload_hash_ignores_only_replicas() {
     let desired = of(two_databases());
     let set: StatefulSet = typed(desired.workload(5));
     assert_eq!(set.spec.and_then(|spec| spec.replicas), Some(5));
@@ -240,7 +240,7 @@ fn pods_are_restricted_and_find_their_files() {
 }
 
 #[test]
-fn services_reach_ready_nodes_only_but_for_the_headless_one() {
+fn only_headless_service_includes_unready_nodes() {
     let desired = of(
         json!({"listeners": [{"name": "client", "port": 6000, "service": {"type": "LoadBalancer", "annotations": {"a": "b"}}}]}),
     );
@@ -264,7 +264,7 @@ fn services_reach_ready_nodes_only_but_for_the_headless_one() {
 }
 
 #[test]
-fn a_network_policy_is_made_when_asked_for() {
+fn network_policy_is_created_when_enabled() {
     let desired =
         of(json!({"networkPolicy": {"enabled": true, "clientFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}}));
     let policy: NetworkPolicy = get(&desired, "NetworkPolicy", "chat-node");
@@ -285,7 +285,7 @@ fn a_network_policy_is_made_when_asked_for() {
 }
 
 #[test]
-fn the_overlay_wins_but_for_the_labels_that_nodes_are_found_by() {
+fn overlay_overrides_all_but_selector_labels() {
     let desired = of(json!({"pod": {"overlay": {
         "metadata": {"labels": {"app.kubernetes.io/instance": "other", "team": "a"}},
         "spec": {"containers": [{"name": "node", "imagePullPolicy": "Never"}], "nodeSelector": {"disk": "fast"}},
@@ -306,7 +306,7 @@ fn the_overlay_wins_but_for_the_labels_that_nodes_are_found_by() {
 }
 
 #[test]
-fn additions_from_secrets_are_mounted_and_passed_in_order() {
+fn config_secrets_are_mounted_and_passed_in_order() {
     let desired = of(json!({"config": {"secretRefs": [{"name": "a", "key": "x"}, {"name": "b"}]}}));
     let container = &desired.workload(1)["spec"]["template"]["spec"]["containers"][0];
     assert_eq!(
@@ -326,7 +326,7 @@ fn additions_from_secrets_are_mounted_and_passed_in_order() {
 }
 
 #[test]
-fn an_issued_certificate_is_mounted_whole_and_the_pod_tells_the_node_where() {
+fn listener_certificate_is_mounted_and_configured() {
     let listener = |secret: &str| json!({"listeners": [{"name": "client", "port": 5080, "tls": true, "certificateSecretRef": {"name": secret}}]});
     let desired = of(listener("chat-tls"));
     let set: StatefulSet = typed(desired.workload(1));
@@ -372,7 +372,7 @@ fn an_issued_certificate_is_mounted_whole_and_the_pod_tells_the_node_where() {
 }
 
 #[test]
-fn the_name_of_another_secret_restarts_the_nodes() {
+fn changing_certificate_secret_name_restarts_nodes() {
     let revision = |spec: Value| Intent::new(&cluster(spec), "tim:1", &BTreeMap::new()).revision;
     let with = |secret: &str| {
         revision(
@@ -383,7 +383,7 @@ fn the_name_of_another_secret_restarts_the_nodes() {
 }
 
 #[test]
-fn a_pod_that_is_not_the_superuser_may_listen_where_browsers_look() {
+fn non_root_pod_can_bind_privileged_port() {
     let sysctls = |port: u16| {
         let desired = of(json!({"listeners": [{"name": "client", "port": port}]}));
         desired.workload(1)["spec"]["template"]["spec"]["securityContext"]["sysctls"].clone()
@@ -396,7 +396,7 @@ fn a_pod_that_is_not_the_superuser_may_listen_where_browsers_look() {
 }
 
 #[test]
-fn a_node_reserves_what_its_user_does_not_name() {
+fn unset_resource_requests_get_defaults() {
     let resources = |pod: Value| {
         of(json!({"pod": pod})).workload(1)["spec"]["template"]["spec"]["containers"][0]["resources"].clone()
     };
@@ -420,7 +420,7 @@ fn a_node_reserves_what_its_user_does_not_name() {
         resources(json!({"overlay": {"spec": {"resources": small}}})),
         json!({"requests": {"cpu": "100m"}})
     );
-    // Kubernetes takes a quantity as a number, too.
+    // Kubernetes also accepts a quantity as a number.
     assert_eq!(
         resources(json!({"resources": {"requests": {"cpu": 2}}}))["requests"]["memory"],
         "128Mi"

@@ -8,7 +8,7 @@ use super::{Known, Observed, Start, changed_settings, is_withdrawn, movement};
 use crate::condition::is_true;
 use crate::observed::{Awaits, RepartitionSummary};
 
-/// What it waits for; nothing: it may start, or has.
+/// Returns why the operation must wait, or `None` if it may start or has started.
 pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     let spec = &observed.repartition.spec;
     if matches!(observed.known, Known::Report(_)) || is_withdrawn(spec) {
@@ -66,7 +66,7 @@ fn old_nodes() -> Report {
     )
 }
 
-/// The rolling update that is running or due, according to the cluster's status.
+/// Reports a rolling update that is running or due, according to the cluster's status.
 fn rollout(cluster: &TimCluster, name: &str) -> Option<Report> {
     let status = cluster.status.as_ref()?;
     let unfinished = status.current_revision.is_some() && status.current_revision != status.update_revision;
@@ -119,7 +119,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
     })
 }
 
-/// The repartition that comes before this one: one that has begun, else an older one that is not blocked.
+/// Returns the repartition ahead of this one in the queue: a started one, or else an older one that is not blocked.
 fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     let own = &observed.repartition;
     let begun = own
@@ -138,7 +138,7 @@ fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
         .min_by_key(|other| turn(other))
 }
 
-/// What the nodes said when they were asked to start it.
+/// Returns the nodes' reason for refusing to start the operation.
 pub(super) fn refusal(observed: &Observed) -> Option<Report> {
     if observed.known != Known::Nothing || is_withdrawn(&observed.repartition.spec) {
         return None;

@@ -7,7 +7,6 @@ use tim_crds::{SLOT_COUNT, repartition::Operation};
 
 use crate::observed::ReportedRange;
 
-/// The kind of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Moves the upper part of a range.
@@ -29,10 +28,9 @@ impl Kind {
     }
 }
 
-/// An operation in the form that the nodes take.
+/// An operation in the form that the nodes accept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The kind of operation.
     pub kind: Kind,
     /// First slot of the range that the operation names.
     pub range: u32,
@@ -66,7 +64,6 @@ impl Request {
 /// The effect of an operation on a partition map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Movement {
-    /// The kind of operation.
     pub kind: Kind,
     /// First slot of the range that the operation names.
     pub range: u32,

@@ -1,4 +1,4 @@
-//! What is said about a repartition.
+//! Builds a TimRepartition's status.
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::condition::{Judgement, merge, whole_seconds};
 
-/// Copied share that is shown while copying: the rest is shown only when it has ended.
+/// Highest percentage shown until the copy is complete.
 const COPYING_PERCENT_MAX: i32 = 99;
 /// The schema's limit for `phaseReason`.
 const REASON_CHARACTERS_MAX: usize = 512;
@@ -104,7 +104,7 @@ fn limit_writes(
 }
 
 fn end_unstarted(observed: &Observed, status: &mut TimRepartitionStatus) {
-    // What was started and is known nowhere any more has left nothing behind that the source would miss.
+    // An operation that no node has a record of has not removed anything from the source.
     status.phase = Phase::Canceled;
     status.phase_reason = Some("cancelled before it began".into());
     status.completion_time = Some(Time(whole_seconds(observed.now)));
@@ -238,7 +238,7 @@ fn is_copied(phase: Phase) -> bool {
     matches!(phase, Phase::ReadyToCutOver | Phase::CuttingOver) || is_past_return(phase)
 }
 
-/// −1 unknown, 100 only after the copy has ended.
+/// Returns −1 if unknown, and 100 only once the copy is complete.
 fn percent(report: &OperationReport) -> i32 {
     match report.phase {
         Phase::CatchingUp | Phase::Verifying => 100,
@@ -299,7 +299,7 @@ fn judge(
     ]
 }
 
-/// Stable while the phase is: no counters.
+/// Returns a message without counters, so that it is stable within a phase.
 fn phase_message(phase: Phase) -> &'static str {
     match phase {
         Phase::Pending => "not started",

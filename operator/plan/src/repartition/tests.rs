@@ -35,7 +35,7 @@ fn observed() -> Observed {
     }
 }
 
-/// Carries a plan out as far as the object itself goes.
+/// Plans once, and applies the changes to the TimRepartition itself.
 fn step(observed: &mut Observed) -> Plan {
     let plan = plan(observed);
     observed.repartition.status = Some(plan.status.clone());
@@ -78,10 +78,10 @@ fn start() -> Action {
 }
 
 #[test]
-fn it_is_started_followed_and_left_alone_at_the_end() {
+fn repartition_is_started_and_tracked_to_completion() {
     let mut observed = observed();
     assert_eq!(step(&mut observed).actions, [Action::AddFinalizer, start()]);
-    // The nodes have not noted it: the same operation is started again.
+    // The nodes have not recorded it, so the same operation is started again.
     assert_eq!(step(&mut observed).actions, [start()]);
     let mut shown = Vec::new();
     for (phase, rows) in [
@@ -115,7 +115,7 @@ fn it_is_started_followed_and_left_alone_at_the_end() {
 }
 
 #[test]
-fn what_it_waits_for_is_said_and_heals() {
+fn wait_is_reported_until_its_cause_clears() {
     type Fault = fn(&mut Observed);
     let faults: [(Fault, &str, &str); 7] = [
         (
@@ -178,7 +178,7 @@ fn what_it_waits_for_is_said_and_heals() {
 }
 
 #[test]
-fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
+fn queue_runs_started_repartition_then_oldest() {
     let other = |name: &str, seconds: i64, started| RepartitionSummary {
         name: name.into(),
         created: now() + SignedDuration::from_secs(seconds),
@@ -274,7 +274,7 @@ fn status_shows_the_measurements_of_the_nodes() {
 }
 
 #[test]
-fn cancelling_before_it_begins_ends_it_and_later_asks_the_nodes() {
+fn cancel_is_sent_to_nodes_only_after_start() {
     let mut early = observed();
     early.repartition.spec.cancel = true;
     assert_eq!(step(&mut early).status.phase, RepartitionPhase::Canceled);

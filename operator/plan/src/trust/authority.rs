@@ -17,7 +17,7 @@ use crate::observed::Certificate;
 /// Longest common name that X.509 allows.
 const COMMON_NAME_CHARACTERS_MAX: usize = 64;
 
-/// An authority: its certificates, newest first, and the key of the newest.
+/// A CA: its certificates, newest first, and the private key of the newest.
 pub struct Authority {
     bundle: String,
     key: Zeroizing<String>,
@@ -29,24 +29,21 @@ impl fmt::Debug for Authority {
     }
 }
 
-/// Whom a certificate is for.
+/// The subject of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Holder {
-    /// A node, by its name and the names and addresses under which it is reached.
+    /// A node, with the DNS names and IP addresses at which it is reached.
     Node {
-        /// Its name.
         name: String,
-        /// DNS names.
         dns_names: Vec<String>,
-        /// Addresses.
         addresses: Vec<IpAddr>,
     },
-    /// The operator, or the supervisor on a laptop.
+    /// The operator, or the local supervisor.
     Operator,
 }
 
 impl Holder {
-    /// What the certificate calls its holder.
+    /// Returns the URI that identifies the holder in its certificate.
     pub fn uri(&self, cluster_id: &str) -> String {
         match self {
             Self::Node { name, .. } => format!("tim://{cluster_id}/node/{name}"),
@@ -77,7 +74,7 @@ impl fmt::Debug for Leaf {
 }
 
 impl Authority {
-    /// A new authority for a cluster.
+    /// Generates a CA for a cluster.
     ///
     /// # Errors
     /// See [`TrustError`].
@@ -95,7 +92,8 @@ impl Authority {
         })
     }
 
-    /// A new authority that keeps the certificates of this one, so that both generations of leaves are believed.
+    /// Generates a CA whose bundle keeps this one's certificates, so that old and new leaf certificates are both
+    /// trusted.
     ///
     /// # Errors
     /// See [`TrustError`].
@@ -112,10 +110,10 @@ impl Authority {
         Ok(Self { bundle, key: new.key })
     }
 
-    /// The authority that was stored.
+    /// Loads a stored CA.
     ///
     /// # Errors
-    /// The texts are not PEM, or certificate and key do not belong together.
+    /// The texts are not PEM, or the key does not match the certificate.
     pub fn from_pem(bundle: &str, key: &str) -> Result<Self, TrustError> {
         let authority = Self {
             bundle: bundle.to_owned(),
@@ -131,33 +129,33 @@ impl Authority {
         Ok(authority)
     }
 
-    /// The certificates, PEM: what nodes and operator trust.
+    /// Returns the PEM bundle that nodes and the operator trust.
     pub fn bundle(&self) -> &str {
         &self.bundle
     }
 
-    /// The key, PEM.
+    /// Returns the private key in PEM.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// When it ends.
+    /// Returns the expiry time.
     ///
     /// # Errors
-    /// The text is not a certificate.
+    /// The bundle is not a certificate.
     pub fn not_after(&self) -> Result<Timestamp, TrustError> {
         Ok(inspect(&self.bundle)?.not_after)
     }
 
-    /// Whether it is time for a new one.
+    /// Returns whether the CA is due for renewal.
     ///
     /// # Errors
-    /// The text is not a certificate.
+    /// The bundle is not a certificate.
     pub fn needs_renewal(&self, now: Timestamp) -> Result<bool, TrustError> {
         Ok(authority_renew_at(self.not_after()?) <= now)
     }
 
-    /// Makes a certificate.
+    /// Issues a certificate.
     ///
     /// # Errors
     /// See [`TrustError`].
@@ -194,7 +192,7 @@ impl Authority {
         })
     }
 
-    /// Whether a stored certificate is this authority's, for this holder; a false one is made anew.
+    /// Returns whether this CA issued `certificate` for `holder`. If not, it must be reissued.
     pub fn vouches_for(&self, cluster_id: &str, holder: &Holder, certificate: &str) -> bool {
         self.judge(cluster_id, holder, certificate).unwrap_or(false)
     }
@@ -225,7 +223,7 @@ impl Authority {
     }
 }
 
-/// The times of the first certificate in a PEM text.
+/// Returns the validity period of the first certificate in a PEM text.
 ///
 /// # Errors
 /// The text is not a certificate.

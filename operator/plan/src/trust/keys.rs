@@ -1,4 +1,4 @@
-//! Secrets that are nothing but random.
+//! Random keys and tokens.
 
 use base64::{
     Engine,
@@ -10,16 +10,16 @@ use zeroize::Zeroizing;
 
 use super::TrustError;
 
-/// Bytes of every key.
+/// Length of every key.
 const KEY_BYTES: usize = 32;
 
-/// Most storage keys that a node loads.
+/// Maximum number of storage keys that a node loads.
 pub const STORAGE_KEYS_MAX: u32 = 256;
 
-/// A new key ring of one key, as the text of `keyring.toml`.
+/// Generates the text of a `keyring.toml` with one key.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// The system's random number generator failed.
 pub fn new_key_ring() -> Result<Zeroizing<String>, TrustError> {
     let secret = random_base64()?;
     Ok(Zeroizing::new(format!(
@@ -28,10 +28,10 @@ pub fn new_key_ring() -> Result<Zeroizing<String>, TrustError> {
     )))
 }
 
-/// A new storage key, as the text of `storage.key`.
+/// Generates the text of `storage.key`.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// The system's random number generator failed.
 pub fn new_storage_key() -> Result<Zeroizing<String>, TrustError> {
     let mut text = random_base64()?;
     text.push('\n');
@@ -85,10 +85,10 @@ pub fn append_storage_keys(text: &[u8], generation: u32) -> Result<Option<Zeroiz
     Ok(Some(ring))
 }
 
-/// A new token for the first administrator, one line.
+/// Generates the first administrator's token, as one line.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// The system's random number generator failed.
 pub fn new_administrator_token() -> Result<Zeroizing<String>, TrustError> {
     let text = Zeroizing::new(URL_SAFE_NO_PAD.encode(random()?.as_slice()));
     Ok(Zeroizing::new(format!("{ADMIN_TOKEN_PREFIX}{}", text.as_str())))

@@ -15,7 +15,7 @@ fn node(name: &str) -> Holder {
 }
 
 #[test]
-fn an_authority_vouches_for_what_it_issued_and_for_nothing_else() -> anyhow::Result<()> {
+fn ca_accepts_only_certificates_that_it_issued() -> anyhow::Result<()> {
     let authority = Authority::new("chat-eu", now())?;
     let leaf = authority.issue("chat-eu", &node("chat-0"), now())?;
     assert!(authority.vouches_for("chat-eu", &node("chat-0"), &leaf.certificate));
@@ -41,7 +41,7 @@ fn an_authority_vouches_for_what_it_issued_and_for_nothing_else() -> anyhow::Res
 }
 
 #[test]
-fn a_stored_authority_goes_on_issuing() -> anyhow::Result<()> {
+fn reloaded_ca_issues_certificates() -> anyhow::Result<()> {
     let made = Authority::new("chat-eu", now())?;
     let stored = Authority::from_pem(made.bundle(), made.key())?;
     let leaf = stored.issue("chat-eu", &Holder::Operator, now())?;
@@ -55,7 +55,7 @@ fn a_stored_authority_goes_on_issuing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn renewal_keeps_the_old_certificate_until_it_ends() -> anyhow::Result<()> {
+fn ca_renewal_keeps_old_certificate_until_expiry() -> anyhow::Result<()> {
     let old = Authority::new("chat-eu", now())?;
     assert!(!old.needs_renewal(now())?);
     let later = old.not_after()? - SignedDuration::from_hours(364 * 24);
@@ -77,7 +77,7 @@ fn renewal_keeps_the_old_certificate_until_it_ends() -> anyhow::Result<()> {
 }
 
 #[test]
-fn certificates_are_renewed_after_two_thirds_of_their_time() -> anyhow::Result<()> {
+fn certificates_renew_after_two_thirds_of_lifetime() -> anyhow::Result<()> {
     let leaf = Authority::new("c", now())?.issue("c", &Holder::Operator, now())?;
     let certificate = inspect(&leaf.certificate)?;
     assert!(certificate.not_before < now() && certificate.not_after > now());

@@ -42,7 +42,7 @@ fn reason(backup: &TimBackup) -> &str {
 proptest! {
     /// The world checks the safety rules at every step.
     #[test]
-    fn every_backup_ends_whole_or_failed_and_retention_keeps_the_good_ones(
+    fn every_backup_finishes_and_retention_keeps_completed_ones(
         events in prop::collection::vec(event(), 0..150),
         keep_last in 1..3_usize,
         keep_days in prop::option::of(Just(1)),

@@ -1,5 +1,4 @@
-//! What the pages for people who run chat show can be used as it stands: parts of a TimCluster, and of a node's
-//! configuration.
+//! The TimCluster and node configuration examples in the how-to guides are valid.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -8,11 +7,11 @@ use tim_config::NodeConfig;
 use tim_crds::document::{Object, read};
 use tim_plan::objects::desired;
 
-/// What the pages leave out in front of `spec`.
+/// The header that the examples omit before `spec`.
 const FRONT: &str =
     "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: chat, namespace: eu}\n";
 
-/// All pages, by the file that each is in.
+/// Returns all pages by file name.
 fn pages() -> anyhow::Result<BTreeMap<String, String>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/how-to");
     let mut pages = BTreeMap::new();
@@ -23,7 +22,7 @@ fn pages() -> anyhow::Result<BTreeMap<String, String>> {
     Ok(pages)
 }
 
-/// The blocks of a page that are in that language.
+/// Returns a page's code blocks in `language`.
 fn blocks(page: &str, language: &str) -> Vec<String> {
     page.split(&format!("```{language}\n"))
         .skip(1)
@@ -33,7 +32,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_resource_is_taken_as_it_stands() -> anyhow::Result<()> {
+fn documented_resources_are_valid() -> anyhow::Result<()> {
     let mut clusters = 0;
     for (file, page) in pages()? {
         for block in blocks(&page, "yaml") {
@@ -58,7 +57,7 @@ fn every_resource_is_taken_as_it_stands() -> anyhow::Result<()> {
 }
 
 #[test]
-fn every_configuration_is_understood_by_nodes() -> anyhow::Result<()> {
+fn documented_node_configurations_parse() -> anyhow::Result<()> {
     let mut configurations = 0;
     for (file, page) in pages()? {
         for block in blocks(&page, "toml") {

@@ -1,4 +1,4 @@
-//! The walks of a cluster that issue and design name one by one.
+//! Lifecycle scenarios of a cluster, against the model.
 
 use crate::model::{BAD_IMAGE, Model, name};
 use tim_crds::{
@@ -32,7 +32,7 @@ fn condition(model: &Model, type_: &str) -> (String, String, String) {
 }
 
 #[test]
-fn a_cluster_begins_in_one_pass_secrets_before_certificates_before_nodes() {
+fn creation_plans_secrets_then_certificates_then_nodes() {
     let mut model = Model::chat();
     let plan = model.tick(usize::MAX);
     let order: Vec<&str> = plan
@@ -95,7 +95,7 @@ fn a_cluster_begins_in_one_pass_secrets_before_certificates_before_nodes() {
 }
 
 #[test]
-fn an_administrators_token_that_somebody_deletes_is_made_anew_and_restarts_nothing() {
+fn deleted_admin_token_is_recreated_without_restart() {
     let mut model = Model::chat();
     model.settle();
     model.secrets.present.remove(&SecretKind::Administrator);
@@ -104,10 +104,10 @@ fn an_administrators_token_that_somebody_deletes_is_made_anew_and_restarts_nothi
 }
 
 #[test]
-fn what_an_upgraded_operator_adds_comes_to_nodes_when_they_are_replaced() {
+fn operator_upgrade_reaches_nodes_at_their_next_replacement() {
     let mut model = Model::chat();
     model.settle();
-    // As an operator left it that knew no administrators' token: no Secret, and a template without its volume.
+    // The state left by an operator without admin tokens: no Secret, and a template without its volume.
     model.secrets.present.remove(&SecretKind::Administrator);
     if let Some(workload) = &mut model.workload {
         workload.hash = Some("an older template".into());
@@ -132,13 +132,13 @@ fn what_an_upgraded_operator_adds_comes_to_nodes_when_they_are_replaced() {
     );
     let annotations = model.cluster.metadata.annotations.get_or_insert_default();
     annotations.insert(tim_crds::labels::ANNOTATION_RESTART.into(), "1".into());
-    // The model stops the test when two nodes are away at once.
+    // The model fails the test if two nodes are disrupted at once.
     model.settle();
     assert!(model.nodes.iter().all(|node| !before.contains(&node.uid)));
 }
 
 #[test]
-fn scale_in_drains_the_highest_ordinal_and_a_changed_mind_brings_it_back() {
+fn scale_in_drains_highest_ordinal_and_can_be_reverted() {
     let mut model = Model::chat();
     model.settle();
     model.edit(|spec| spec.replicas = 1);
@@ -169,7 +169,7 @@ fn scale_in_drains_the_highest_ordinal_and_a_changed_mind_brings_it_back() {
 }
 
 #[test]
-fn replicas_0_stops_all_and_keeps_what_is_needed_to_come_back() {
+fn scale_to_zero_keeps_state_for_restart() {
     let mut model = Model::chat();
     model.settle();
     model.edit(|spec| spec.replicas = 0);
@@ -223,7 +223,7 @@ fn a_changed_image_replaces_drained_nodes_one_by_one() {
 }
 
 #[test]
-fn a_node_with_people_on_it_that_misses_its_probes_waits_for_the_one_that_is_being_replaced() {
+fn unready_node_with_sessions_waits_for_running_replacement() {
     let drains_when_unready = |model: &Model| {
         let mut observed = model.observed();
         let node = &mut observed.nodes[1];
@@ -245,7 +245,7 @@ fn a_node_with_people_on_it_that_misses_its_probes_waits_for_the_one_that_is_bei
 }
 
 #[test]
-fn a_bad_image_stops_at_the_first_node_and_is_healed_by_a_corrected_one() {
+fn bad_image_stops_rollout_at_first_node_until_corrected() {
     let mut model = Model::chat();
     model.settle();
     model.edit(|spec| spec.image = Some(BAD_IMAGE.into()));
@@ -274,7 +274,7 @@ fn a_bad_image_stops_at_the_first_node_and_is_healed_by_a_corrected_one() {
 }
 
 #[test]
-fn a_cluster_that_began_with_a_bad_image_is_healed_too() {
+fn cluster_created_with_bad_image_recovers() {
     let mut model = Model::chat();
     model.edit(|spec| spec.image = Some(BAD_IMAGE.into()));
     for _ in 0..20 {
@@ -286,7 +286,7 @@ fn a_cluster_that_began_with_a_bad_image_is_healed_too() {
 }
 
 #[test]
-fn a_missing_secret_is_a_condition_that_heals_and_running_nodes_go_on() {
+fn missing_secret_is_reported_and_keeps_nodes_running() {
     let mut model = Model::chat();
     model.missing_dsn = true;
     for _ in 0..5 {
@@ -320,7 +320,7 @@ fn a_missing_secret_is_a_condition_that_heals_and_running_nodes_go_on() {
 }
 
 #[test]
-fn a_certificate_that_clients_would_refuse_stops_replacements_and_heals() {
+fn unusable_listener_certificate_blocks_replacements_until_fixed() {
     let mut model = Model::chat();
     model.settle();
     let lives: Vec<String> = model.nodes.iter().map(|node| node.uid.clone()).collect();
@@ -377,7 +377,7 @@ fn a_certificate_that_clients_would_refuse_stops_replacements_and_heals() {
 }
 
 #[test]
-fn a_lost_storage_key_is_never_made_again() {
+fn lost_storage_key_is_never_regenerated() {
     let mut model = Model::chat();
     model.settle();
     model.secrets.present.remove(&SecretKind::Storage);
@@ -391,7 +391,7 @@ fn a_lost_storage_key_is_never_made_again() {
 }
 
 #[test]
-fn pause_writes_nothing_and_says_so() {
+fn paused_cluster_gets_only_status_writes() {
     let mut model = Model::chat();
     model.settle();
     model.cluster.metadata.annotations =
@@ -402,7 +402,7 @@ fn pause_writes_nothing_and_says_so() {
 }
 
 #[test]
-fn a_foreign_object_is_left_alone_and_named() {
+fn foreign_object_is_reported_and_not_modified() {
     let mut model = Model::chat();
     let id = tim_plan::action::ObjectId::new("Service", "chat-nodes");
     model.objects.insert(
@@ -425,11 +425,11 @@ fn a_foreign_object_is_left_alone_and_named() {
 }
 
 #[test]
-fn deletion_keeps_the_storage_key_while_anything_is_left_that_it_opens() {
+fn deletion_keeps_storage_key_while_data_remains() {
     let on_its_volume = || Model::new(serde_json::json!({"replicas": 1}));
     for (mut model, retain, kept) in [
         (Model::chat(), RetainPolicy::Retain, true),
-        // Its databases are not the operator's to delete, so they stay.
+        // The operator never deletes declared databases.
         (Model::chat(), RetainPolicy::Delete, true),
         (on_its_volume(), RetainPolicy::Retain, true),
         (on_its_volume(), RetainPolicy::Delete, false),
@@ -447,7 +447,7 @@ fn deletion_keeps_the_storage_key_while_anything_is_left_that_it_opens() {
 }
 
 #[test]
-fn the_finalizer_goes_at_its_deadline_although_a_node_is_left() {
+fn finalizer_is_removed_at_deadline_despite_remaining_node() {
     let mut model = Model::chat();
     model.settle();
     model.cluster.metadata.deletion_timestamp = Some(Time(model.now));
@@ -481,7 +481,7 @@ fn certificates_are_renewed_in_time() {
 }
 
 #[test]
-fn a_layout_that_differs_from_the_map_moves_nothing_and_is_said() {
+fn differing_layout_is_reported_and_moves_no_data() {
     let mut model = Model::chat();
     model.settle();
     model.edit(|spec| {
@@ -522,7 +522,7 @@ fn a_database_that_holds_slots_cannot_leave_the_spec() {
 }
 
 #[test]
-fn a_drain_that_never_ends_is_over_at_its_deadline() {
+fn stuck_drain_is_forced_at_deadline() {
     let mut model = Model::chat();
     model.settle();
     model.nodes[2].stuck = true;

@@ -1,4 +1,5 @@
-//! Random walks: whatever is changed and whatever fails, once it stops the spec is reached, and then nothing is written.
+//! Property test: after any sequence of edits and faults, the cluster converges on its spec and the operator stops
+//! writing.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -20,7 +21,7 @@ enum Event {
     Pace(bool, bool, bool),
     LoseMachine(u8),
     Replace(u32, bool),
-    /// The operator dies after so many actions.
+    /// The operator crashes after this many actions.
     Die(u8),
     Ticks(u8),
 }
@@ -102,13 +103,13 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_walk_ends_at_the_spec_and_then_writes_nothing(events in events()) {
+    fn random_changes_converge_and_then_cause_no_writes(events in events()) {
         let mut model = Model::chat();
         model.volumes = Some(Default::default());
         for event in &events {
             happen(&mut model, event);
         }
-        // The last word of the user is something that can work.
+        // End with a spec that can work.
         model.missing_dsn = false;
         if model.cluster.spec.image.as_deref() == Some(BAD_IMAGE) {
             model.edit(|spec| spec.image = Some("tim:3".into()));
@@ -117,7 +118,7 @@ proptest! {
         let revision = tim_plan::intent::Intent::of(&model.observed()).revision;
         model.annotate(tim_crds::labels::ANNOTATION_PROMOTE, revision);
         model.settle();
-        // Conditions that wait for time (a node is starting) come to rest too; then an hour of nothing.
+        // Let time-based conditions, such as a starting node, settle. Then expect an hour without writes.
         for _ in 0..90 {
             model.tick(usize::MAX);
         }

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_mean_what_they_mean_in_cron() {
+    fn expressions_follow_cron_semantics() {
         // A Monday.
         let now = "2026-12-28T03:00:00.5Z".parse().unwrap();
         for (expression, latest, next) in [

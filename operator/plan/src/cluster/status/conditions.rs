@@ -1,4 +1,4 @@
-//! The conditions of a cluster. Machines read these: Flux and Argo CD by Ready, Reconciling and Stalled, people by the rest.
+//! A cluster's conditions. Flux and Argo CD read Ready, Reconciling and Stalled; the others are for administrators.
 
 use jiff::SignedDuration;
 use tim_catalogue::Report;
@@ -15,7 +15,7 @@ use crate::{
     observed::{Node, RepartitionSummary, ReportedRange},
 };
 
-/// A node that began less than this ago is starting, not failing.
+/// An unready node younger than this counts as starting, not failing.
 const STARTING: SignedDuration = SignedDuration::from_secs(60);
 
 pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> {

@@ -1,4 +1,4 @@
-//! The nodes, each in one row.
+//! `status.nodes`.
 
 use tim_crds::{
     Time,
@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn of(picture: &Picture<'_>) -> Vec<NodeStatus> {
     let mut nodes: Vec<&Node> = picture.observed.nodes.iter().collect();
     nodes.sort_by_key(|node| (node.ordinal, node.phase == NodePhase::Terminating));
-    // A pod and its successor never exist at once; should they, the list has one row per name all the same.
+    // A pod and its successor should never coexist, but the list must have unique names regardless.
     nodes.dedup_by(|left, right| left.name == right.name);
     nodes
         .into_iter()

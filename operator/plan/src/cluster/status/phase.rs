@@ -1,4 +1,4 @@
-//! One word and a reason, for humans.
+//! `status.phase` and `status.phaseReason`.
 
 use tim_crds::cluster::ClusterPhase;
 

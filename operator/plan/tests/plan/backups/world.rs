@@ -1,4 +1,4 @@
-//! An API server, nodes that behave as `node.proto` says, and a bucket.
+//! A model of the API server, a bucket, and nodes that follow `node.proto`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use tim_proto::control::v1::{Backup, BackupPhase as NodePhase, BackupReply, Caus
 
 pub(super) const NODES: usize = 2;
 
-/// How a reconciliation of a TimBackup is disturbed.
+/// A fault injected into the reconciliation of a TimBackup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kill {
     Never,
@@ -58,7 +58,7 @@ pub(super) struct World {
     pub(super) cluster: TimCluster,
     objects: Vec<Object>,
     nodes: [Node; NODES],
-    /// The point in time of each whole backup.
+    /// The point in time of each complete backup.
     bucket: BTreeMap<String, Timestamp>,
     is_bucket_down: bool,
     /// Backups that were reported as completed and have not expired.

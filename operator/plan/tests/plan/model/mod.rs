@@ -1,5 +1,5 @@
-//! A small model of a substrate: it does what actions say, as a StatefulSet controller and nodes would, and checks with
-//! every action that nothing is taken away that serves.
+//! A model of the StatefulSet controller and the nodes. It executes the planned actions, and asserts that none removes
+//! a serving node.
 
 #![allow(dead_code, reason = "each test file uses its part of the model")]
 #![allow(
@@ -30,9 +30,9 @@ use tim_plan::{
     steps,
 };
 
-/// Image that never starts.
+/// An image that never starts.
 pub(crate) const BAD_IMAGE: &str = "tim:bad";
-/// Sessions that a serving node has.
+/// Number of sessions on a serving node.
 const SESSIONS: u64 = 100;
 /// Sessions that a draining node closes per tick.
 const DRAINED_PER_TICK: u64 = 40;
@@ -52,7 +52,7 @@ pub(crate) struct ModelNode {
     pub(crate) asked: bool,
     /// Never finishes a drain.
     pub(crate) stuck: bool,
-    /// Does not answer although it runs.
+    /// Since when the process has been frozen and unresponsive.
     pub(crate) stopped: Option<Timestamp>,
     /// Its machine is dead, so its pod stays Terminating.
     pub(crate) lost: bool,
@@ -80,7 +80,7 @@ pub(crate) struct Model {
     pub(crate) repartitions: Vec<RepartitionSummary>,
     /// The volume claims, if the test models them.
     pub(crate) volumes: Option<BTreeMap<String, Volume>>,
-    /// Everything done, for messages of failed assertions.
+    /// All executed actions, for assertion messages.
     pub(crate) log: Vec<String>,
 }
 
@@ -275,8 +275,7 @@ impl Model {
         }
     }
 
-    /// One reconcile that does only the first `limit` actions (as if the operator died then), and what the substrate
-    /// does meanwhile.
+    /// Reconciles once and advances the model. Only the first `limit` actions run, as if the operator crashed then.
     pub(crate) fn tick(&mut self, limit: usize) -> Plan {
         let plan = plan(&self.observed());
         for action in plan.actions.iter().take(limit) {
@@ -290,12 +289,12 @@ impl Model {
         plan
     }
 
-    /// Ticks until nothing is planned and everything is as the spec wants it.
+    /// Ticks until the cluster matches its spec and no action is planned.
     pub(crate) fn settle(&mut self) {
         for _ in 0..400 {
             let plan = self.tick(usize::MAX);
             if plan.actions.is_empty() && self.is_settled() {
-                // The status speaks of what was seen before: one look more.
+                // The status describes the previous observation, so reconcile once more.
                 self.tick(usize::MAX);
                 return;
             }
@@ -482,7 +481,7 @@ impl Model {
             "{} goes though the group counts on it",
             name(ordinal)
         );
-        // A lost node is not away on purpose, so its ordinal may go while another node is drained.
+        // A lost node is not a voluntary disruption, so its ordinal may be removed while another node is drained.
         if !(node.lost && node.terminating) {
             self.check_nobody_else_is_away(&node.uid);
         }
@@ -567,7 +566,7 @@ impl Model {
         }
     }
 
-    /// At most one node is away on purpose; those that fate took do not count.
+    /// Asserts that no other node is voluntarily disrupted. Failed nodes do not count.
     fn check_nobody_else_is_away(&self, uid: &str) {
         let others: Vec<_> = self
             .nodes
@@ -589,7 +588,7 @@ impl Model {
             .find(|node| node.uid == uid && !node.terminating)
     }
 
-    /// What the substrate and the nodes do in one tick.
+    /// Advances the StatefulSet controller and the nodes by one tick.
     fn live(&mut self) {
         self.now += SignedDuration::from_secs(1);
         self.nodes.retain(|node| !node.terminating || node.lost);
@@ -611,7 +610,7 @@ impl Model {
             if node.ordinal >= kept {
                 node.terminating = true;
             }
-            // A stopped process is killed by its substrate in the end.
+            // A frozen process is eventually killed.
             if node
                 .stopped
                 .is_some_and(|since| self.now.duration_since(since).as_secs() > 15)
