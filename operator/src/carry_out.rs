@@ -1,4 +1,4 @@
-//! Carrying a plan out: each action is one idempotent request.
+//! Executes a plan. Each action is one idempotent request.
 
 mod backups;
 mod metadata;
@@ -19,7 +19,7 @@ use std::fmt::Debug;
 use tim_crds::labels;
 use tim_plan::Action;
 
-/// Carries out one action on a cluster that was seen as `seen`.
+/// Executes one action on the cluster observed as `seen`.
 pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     tracing::info!(
@@ -78,7 +78,7 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
     }
 }
 
-/// Adds or removes the finalizer; the resource version makes sure that nobody else's is lost.
+/// Adds or removes the finalizer. The resource version ensures that other controllers' finalizers are not lost.
 pub(crate) async fn write_finalizer<K>(context: &Context, object: &K, wanted: bool) -> Result<(), Failure>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + Debug + DeserializeOwned,

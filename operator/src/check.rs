@@ -8,7 +8,6 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::command_line::{SERVER_UNREACHABLE, USAGE};
 
-/// How long the answer may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(url: &str) -> ExitCode {

@@ -1,4 +1,4 @@
-//! What every reconcile shares.
+//! State shared by all reconciliations.
 
 use crate::controllers::backoff::{ClusterRetries, Failures, objects_in_backoff};
 use crate::events::Events;
@@ -11,19 +11,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tim_telemetry::{Counter, Histogram, names};
 
-/// Client, links to nodes, Events and measurements.
+/// Clients, caches and metrics.
 pub(crate) struct Context {
-    /// The API server.
     pub(crate) client: Client,
     /// Control API of the nodes.
     pub(crate) links: NodeLinks,
-    /// Events about objects.
     pub(crate) events: Events,
-    /// Image for clusters that name none.
+    /// Image for clusters that set none.
     pub(crate) default_image: String,
-    /// Version that an object had after it was applied, by uid: what the server made of it then is no drift.
+    /// The version of each object right after it was applied, by UID. Differences at that version are not drift.
     pub(crate) applied_versions: Mutex<HashMap<String, String>>,
-    /// Reconciles that failed in a row, by the object's uid.
+    /// Consecutive failed reconciliations, by the object's UID.
     pub(crate) failures: Arc<Failures>,
     /// Actions that failed, by cluster.
     pub(crate) retries: Arc<ClusterRetries>,

@@ -1,4 +1,4 @@
-//! The controllers, one set per watched namespace, until the process is told to stop.
+//! Runs one set of controllers per watched namespace.
 
 pub(crate) mod backoff;
 mod backup;
@@ -29,10 +29,10 @@ use tim_crds::{TimCluster, TimRepartition, labels};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Changes of one object within this time are one reconcile.
+/// Changes to one object within this time trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 
-/// A token that is cancelled when the process is asked to stop.
+/// Returns a token that is cancelled on a termination signal.
 pub(crate) fn stop_token() -> anyhow::Result<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
@@ -138,7 +138,7 @@ fn clusters(
 ) -> impl Future<Output = ()> + use<> {
     let (store, writer) = reflector::store();
     let changes = watcher(scope.api::<TimCluster>(), watcher::Config::default())
-        // They take more memory than the rest of the object.
+        // Managed fields take more memory than the rest of the object.
         .modify(|cluster| cluster.metadata.managed_fields = None)
         .reflect(writer)
         .applied_objects();
@@ -258,7 +258,7 @@ fn repartitions(
         .for_each(|_| futures::future::ready(()))
 }
 
-/// Whether a Secret is one that a cluster refers to, or one that was made for it.
+/// Returns whether the cluster references the Secret, or the Secret was generated for it.
 fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
     if cluster.namespace() != secret.namespace() {
         return false;
@@ -287,7 +287,7 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .any(|kind| tim_plan::names::secret(&cluster.name_any(), *kind) == name)
 }
 
-/// Waits longer after each failure in a row; what somebody else wrote first is looked at again at once.
+/// Backs off after consecutive failures. A write conflict is retried at once.
 fn on_failure<K: kube::Resource>(
     object: Arc<K>,
     failure: &crate::failure::Failure,

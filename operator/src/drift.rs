@@ -1,7 +1,7 @@
-//! Whether a live object still is what was applied.
+//! Detects drift between a live object and what was applied.
 //!
-//! The API server fills in defaults and other controllers add fields, so a live object is compared only in the fields that
-//! the desired one has. Quantities are compared by value, since the server rewrites them (`0.5` becomes `500m`).
+//! The API server fills in defaults and other controllers add fields, so only the fields of the desired object are
+//! compared. Quantities are compared by value, since the server rewrites them (`0.5` becomes `500m`).
 
 use serde_json::Value;
 use tim_plan::quantity;
@@ -9,7 +9,7 @@ use tim_plan::quantity;
 /// Fields whose values are quantities. Other strings are compared as text.
 const QUANTITY_FIELDS: [&str; 5] = ["requests", "limits", "overhead", "sizeLimit", "divisor"];
 
-/// Whether `live` has everything that `desired` says.
+/// Returns whether `live` has every field of `desired` with the same value.
 pub(crate) fn covers(live: &Value, desired: &Value) -> bool {
     covers_field(live, desired, false)
 }
@@ -45,7 +45,7 @@ fn covers_field(live: &Value, desired: &Value, quantities: bool) -> bool {
     }
 }
 
-/// Null, and containers without content: the server leaves them out.
+/// Returns whether the value is null or an empty collection, which the API server omits.
 fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

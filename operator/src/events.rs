@@ -1,4 +1,4 @@
-//! Events: one per change of a condition, in the condition's words, not repeated within an hour.
+//! Emits one Event per change of a condition, deduplicated for an hour.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
@@ -9,12 +9,12 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tim_crds::Condition;
 
-/// How long the same Event about the same object is not said again.
+/// How long an identical Event for the same object is suppressed.
 const REPEAT_AFTER: Duration = Duration::from_secs(3_600);
-/// Events remembered for that; the oldest are forgotten first.
+/// Capacity of the deduplication cache. The oldest entries are evicted first.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// Publishes Events and remembers what was said.
+/// Publishes deduplicated Events.
 pub(crate) struct Events {
     recorder: Recorder,
     said: Mutex<HashMap<(String, String), Instant>>,
@@ -32,7 +32,7 @@ impl Events {
         }
     }
 
-    /// Says what has changed between the conditions before and after.
+    /// Emits an Event for each condition that has changed.
     pub(crate) async fn conditions_changed(
         &self,
         object: &ObjectReference,
@@ -42,7 +42,7 @@ impl Events {
         for condition in after {
             let old = before.iter().find(|old| old.type_ == condition.type_);
             let wrong = names_a_cause(&condition.message);
-            // What a new object begins with is no news, unless something is wrong.
+            // A new condition gets an Event only if it reports a problem.
             let changed = old.map_or(wrong, |old| {
                 old.status != condition.status || old.reason != condition.reason
             });
@@ -65,7 +65,7 @@ impl Events {
         }
     }
 
-    /// Publishes one Event unless it was said within the hour. A failure is logged, nothing depends on an Event.
+    /// Publishes an Event unless it was published within the hour. A failure is only logged.
     pub(crate) async fn say(
         &self,
         object: &ObjectReference,
@@ -112,7 +112,7 @@ impl Events {
     }
 }
 
-/// Whether nothing can be made any more in the namespace, its Events included: it goes with all that is in it.
+/// Returns whether the request was refused because the namespace is being deleted.
 fn is_terminating(answer: &Status) -> bool {
     let causes = answer.details.iter().flat_map(|details| &details.causes);
     causes
@@ -120,7 +120,7 @@ fn is_terminating(answer: &Status) -> bool {
         .any(|cause| cause.reason == "NamespaceTerminating")
 }
 
-/// Whether a message begins with a code of the catalogue: then something is wrong.
+/// Returns whether a message begins with an error code.
 fn names_a_cause(message: &str) -> bool {
     code_of(message).is_some()
 }
@@ -132,7 +132,7 @@ fn code_of(message: &str) -> Option<&str> {
         .filter(|code| code.starts_with("TIM-"))
 }
 
-/// What is wrong stands in the log too, under the same code.
+/// Logs a problem Event under its error code.
 fn log(object: &ObjectReference, note: &str) {
     let Some(code) = code_of(note) else { return };
     let (kind, name, namespace) = (&object.kind, &object.name, &object.namespace);

@@ -1,4 +1,4 @@
-//! What can go wrong while a cluster is observed or a plan is carried out.
+//! Errors while observing a cluster or executing a plan.
 
 use tim_catalogue::{Report, kubernetes};
 use tim_plan::Action;
@@ -6,36 +6,34 @@ use tim_plan::Action;
 /// A step that failed. Steps are idempotent, and each retry begins with a fresh observation.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// The API server refused or did not answer. Whether the write happened is seen by the next observation; retried.
+    /// An API request failed or timed out. The next observation shows whether a write took effect. Retried.
     #[error("{operation}: {source}")]
     Api {
-        /// What was tried, in words.
+        /// Description of the request.
         operation: String,
-        /// What the API server said.
         #[source]
         source: Box<kube::Error>,
     },
-    /// An object of that name belongs to somebody else. Nothing was changed; it stays until a person acts.
+    /// An object of that name has another owner. Nothing was changed. Needs action by an administrator.
     #[error("{0}")]
     NameTaken(Report),
-    /// A node's control API refused or did not answer. Retried.
+    /// A call to a node's control API failed or timed out. Retried.
     #[error("{operation}: {reason}")]
     Node {
-        /// What was tried.
+        /// Description of the request.
         operation: String,
-        /// What came back.
         reason: String,
     },
-    /// Keys or certificates in a Secret cannot be read. Nothing was changed; it stays until a person acts.
+    /// Keys or certificates in a Secret cannot be parsed. Nothing was changed. Needs action by an administrator.
     #[error("{0}")]
     Trust(String),
-    /// An object could not be put into JSON. A defect; nothing was changed.
+    /// An object could not be serialised, which is a bug. Nothing was changed.
     #[error("object: {0}")]
     Json(#[from] serde_json::Error),
 }
 
 impl Failure {
-    /// Wraps an answer of the API server.
+    /// Returns a function that wraps an API error.
     pub(crate) fn api(operation: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
         let operation = operation.into();
         move |source| Self::Api {
@@ -44,7 +42,7 @@ impl Failure {
         }
     }
 
-    /// The value of `error.type`; a closed set.
+    /// Returns the value of `error.type`, from a closed set.
     pub(crate) fn error_type(&self) -> &'static str {
         match self {
             Self::Api { source, .. } => match source.as_ref() {
@@ -60,12 +58,12 @@ impl Failure {
         }
     }
 
-    /// Whether somebody else wrote first, which the next observation settles at once.
+    /// Returns whether this is a write conflict, which the next observation resolves.
     pub(crate) fn is_conflict(&self) -> bool {
         self.error_type() == "conflict"
     }
 
-    /// Returns the cause for the status, in words that stay the same while it lasts. A conflict has none.
+    /// Returns the cause for the status, with a message that is stable while it lasts. A conflict has none.
     pub(crate) fn report(&self, action: Option<&Action>) -> Option<Report> {
         Some(match self {
             Self::Api { operation, source } => match source.as_ref() {

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpListener;
 
-/// What the probes are told.
+/// The state behind the probes.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// The API server answers, the CRDs are there, and this replica acts or stands by.
+    /// Whether the API server is reachable, the CRDs are installed, and this replica is the leader or on standby.
     ready: AtomicBool,
 }
 

@@ -1,4 +1,4 @@
-//! The kinds of objects the operator makes, for access by kind and name.
+//! Dynamic access to the kinds of object that the operator creates.
 
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
@@ -6,7 +6,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Client;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind};
 
-/// Where objects of a kind live in the API; none for a kind that the operator does not make.
+/// Returns the API resource of a kind, or `None` if the operator does not create that kind.
 pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
     match kind {
         "ServiceAccount" => Some(ApiResource::erase::<ServiceAccount>(&())),
@@ -26,7 +26,7 @@ pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
     }
 }
 
-/// The objects of a kind in a namespace.
+/// Returns the API of a kind in a namespace.
 pub(crate) fn api(client: &Client, namespace: &str, kind: &str) -> Option<Api<DynamicObject>> {
     resource(kind).map(|resource| Api::namespaced_with(client.clone(), namespace, &resource))
 }

@@ -1,7 +1,7 @@
-//! One replica acts at a time: the holder of a Lease.
+//! Leader election through a Lease.
 //!
-//! A lease is no fence (a paused holder may act once more after it has lost it), so every write is idempotent and deletions
-//! carry uids. Losing the lease ends the process: a new start begins with fresh knowledge.
+//! A lease is not a fence: a paused leader may write once more after losing it. Every write is therefore idempotent,
+//! and deletions carry UIDs. Losing the lease ends the process, so that it restarts with fresh state.
 
 use crate::settings::Settings;
 use anyhow::Context as _;
@@ -14,10 +14,10 @@ use tokio::sync::watch;
 
 /// How long a lease is valid after its last renewal, in seconds.
 const LEASE_SECONDS: u64 = 15;
-/// How long before its end the holder renews it, in seconds.
+/// How long before expiry the leader renews the lease, in seconds.
 const RENEW_BEFORE_END_SECONDS: u64 = 5;
 
-/// The lease of this process, once it holds it.
+/// This process's part in the leader election.
 pub(crate) struct Leadership {
     held: watch::Receiver<bool>,
     /// For the metric. A clone of `held` would keep the renewal task running after `give_back`.
@@ -26,7 +26,7 @@ pub(crate) struct Leadership {
 }
 
 impl Leadership {
-    /// Starts to ask for the lease.
+    /// Starts competing for the lease.
     pub(crate) async fn ask(client: Client, settings: &Settings) -> anyhow::Result<Self> {
         let is_leader = Arc::new(AtomicBool::new(false));
         let observed = Arc::clone(&is_leader);
@@ -63,7 +63,7 @@ impl Leadership {
         Ok(())
     }
 
-    /// Ends when the lease is lost; then the process must end too.
+    /// Completes when the lease is lost. The process must then exit.
     pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
         let mut held = self.held.clone();
         let is_leader = Arc::clone(&self.is_leader);
@@ -74,7 +74,7 @@ impl Leadership {
         }
     }
 
-    /// Gives the lease back, so that the next replica need not wait for its end.
+    /// Releases the lease, so that the next replica need not wait for it to expire.
     pub(crate) async fn give_back(self) {
         self.is_leader.store(false, Ordering::Relaxed);
         drop(self.held);

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 
-/// How long telemetry may take to send what it has when the process ends.
+/// Time limit for flushing telemetry at exit.
 const TELEMETRY_SHUTDOWN: Duration = Duration::from_secs(3);
 
 #[tokio::main]
@@ -68,7 +68,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     outcome
 }
 
-/// Waits for API server and CRDs, then for the lease, then works until it is told to stop or the lease is lost.
+/// Waits for the API server, the CRDs and the lease, then runs the controllers until shutdown or loss of the lease.
 async fn act(settings: &Settings, health: &health::Health) -> anyhow::Result<()> {
     let client = kube::Client::try_default().await.context("find the API server")?;
     let stop = controllers::stop_token()?;

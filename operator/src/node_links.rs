@@ -1,4 +1,4 @@
-//! The control API of the nodes: one channel per life of a node, mutual TLS with the operator's own certificate.
+//! Client of the nodes' control API: one channel per pod instance, with mutual TLS.
 
 use crate::failure::Failure;
 use futures::future::join_all;
@@ -14,27 +14,25 @@ use tim_trust::links::operator_channel;
 use tim_trust::tls::{Material, PeerIdentity, Trust};
 use tonic::transport::Channel;
 
-/// How long a node may take to say how it is.
+/// Timeout of a status request.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long any other call may take; long work is started, not awaited.
+/// Timeout of other calls. They start long operations without awaiting them.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Nodes that are asked at the same time; a larger cluster is asked in several rounds.
+/// Maximum number of concurrent status requests per cluster.
 const ASKED_AT_ONCE: usize = 64;
-/// Silent lives remembered; beyond that all are forgotten, which only begins their silence anew.
+/// Maximum number of unresponsive pods tracked. Above it all entries are dropped, which only restarts their timers.
 const REMEMBERED_LIVES_MAX: usize = 10_000;
 
-/// Where a node is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeAddress {
-    /// Its name.
     pub(crate) name: String,
-    /// Its life.
+    /// UID of the pod.
     pub(crate) uid: String,
-    /// Its peer port.
+    /// Address of its peer listener.
     pub(crate) address: SocketAddr,
 }
 
-/// The operator's own certificate in a cluster, and whom it trusts there, as PEM texts.
+/// The operator's client certificate for a cluster, and the CA bundle that it trusts, in PEM.
 #[derive(Clone)]
 pub(crate) struct OperatorTrust {
     pub(crate) cluster_id: String,
@@ -59,7 +57,7 @@ impl OperatorTrust {
     }
 }
 
-/// Channels to nodes, by the uid of the node's life.
+/// Channels to nodes, by pod UID.
 #[derive(Default)]
 pub(crate) struct NodeLinks {
     channels: Mutex<HashMap<String, Channel>>,
@@ -67,7 +65,7 @@ pub(crate) struct NodeLinks {
 }
 
 impl NodeLinks {
-    /// Asks all nodes how they are, at the same time. A node that does not answer in time is absent from the result.
+    /// Queries the status of all nodes concurrently. Nodes that do not respond in time are omitted.
     pub(crate) async fn statuses(
         &self,
         trust: &OperatorTrust,
@@ -107,7 +105,7 @@ impl NodeLinks {
     /// Calls one node.
     ///
     /// # Errors
-    /// The node cannot be reached or refuses; whether it has acted is seen from its next status.
+    /// The node is unreachable or refuses the call. Its next status shows whether the call took effect.
     pub(crate) async fn call<Reply, Call>(
         &self,
         trust: &OperatorTrust,
@@ -166,7 +164,7 @@ impl NodeLinks {
         Ok(channel)
     }
 
-    /// Remembers since when a life of a node has not answered; none when it does.
+    /// Records whether a pod responds, and returns since when it has not.
     pub(crate) fn silence(&self, uid: &str, answers: bool) -> Option<Timestamp> {
         let mut silent = self.silent_since.lock();
         if answers {
@@ -179,7 +177,7 @@ impl NodeLinks {
         Some(*silent.entry(uid.to_owned()).or_insert_with(Timestamp::now))
     }
 
-    /// Drops the channel of a life that does not answer or is over.
+    /// Drops the channel to an unresponsive or deleted pod.
     pub(crate) fn forget(&self, uid: &str) {
         self.channels.lock().remove(uid);
     }

@@ -31,21 +31,20 @@ use tim_plan::observed::{Kubernetes, Node, Observed, RESTART_SUFFIX, Repartition
 use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, names, objects};
 
-/// A cluster as it was seen, with what carrying a plan out needs besides.
+/// An observation of a cluster, with the data needed to execute its plan.
 pub(crate) struct Seen {
-    /// What the plan is made from.
+    /// The planner's input.
     pub(crate) observed: Observed,
-    /// The objects as they shall be.
     pub(crate) desired: Desired,
     /// The objects that were read.
     pub(crate) snapshot: Arc<Snapshot>,
     /// Whether the snapshot came from the cache.
     pub(crate) cached: bool,
-    /// Where nodes are reached, by name.
+    /// Node addresses by name.
     pub(crate) addresses: BTreeMap<String, NodeAddress>,
 }
 
-/// Looks at a cluster.
+/// Observes a cluster.
 pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<Seen, Failure> {
     let (snapshot, cached) = match context.cache.get(cluster) {
         Some(snapshot) => (snapshot, true),
@@ -159,7 +158,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     }
 }
 
-/// The selector of everything made for a cluster.
+/// Returns the selector for all of a cluster's objects.
 pub(crate) fn selector(cluster: &str) -> ListParams {
     ListParams::default().labels(&format!(
         "{}={},{}={cluster}",
@@ -209,7 +208,7 @@ async fn nodes(
     )
 }
 
-/// Nodes whose certificates matter: those that exist and those that shall.
+/// Returns the names of the existing and desired nodes, which need certificates.
 fn certificate_names(cluster: &TimCluster, nodes: &[Node]) -> Vec<String> {
     let wanted = u32::try_from(cluster.spec.replicas).unwrap_or(0);
     let name = cluster.name_any();

@@ -1,4 +1,4 @@
-//! The operator waits for what it needs instead of ending: the API server, and the custom resource definitions.
+//! Waits at startup for the API server and the CRDs, instead of exiting.
 
 use kube::Client;
 use kube::api::{Api, ListParams};
@@ -6,10 +6,10 @@ use std::time::Duration;
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, TimRepartition};
 
-/// How often it looks.
+/// Poll interval.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Returns when TimClusters and TimRepartitions can be listed. Says once what is missing.
+/// Waits until TimClusters and TimRepartitions can be listed. Logs each obstacle once.
 pub(crate) async fn wait_for_resources(client: &Client) {
     let mut said = None;
     loop {
@@ -38,7 +38,7 @@ async fn missing(client: &Client) -> Option<Report> {
             .err(),
     };
     match failure? {
-        // Without a ClusterRole only single namespaces may be listed; that the kind exists is all that counts here.
+        // Without a ClusterRole, a cluster-wide list is forbidden. Only the kind's existence matters here.
         kube::Error::Api(status) if status.is_forbidden() => None,
         // The 404 of a missing CRD is plain text, which `is_not_found` does not recognise.
         kube::Error::Api(status) if status.code == 404 => Some(Report::new(

@@ -1,4 +1,4 @@
-//! The Secrets that the operator makes: reading what they hold, creating, renewing and issuing.
+//! Reads, creates and renews the Secrets that the operator generates.
 //!
 //! The storage key and the federation key are created once. They have no owner, so that they outlive the TimCluster.
 
@@ -42,7 +42,7 @@ pub(crate) struct ClusterSecrets {
 }
 
 impl ClusterSecrets {
-    /// Reads them, one request each.
+    /// Reads the Secrets, with one request each.
     pub(crate) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
         let namespace = cluster.namespace().unwrap_or_default();
         let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
@@ -125,7 +125,7 @@ impl ClusterSecrets {
         Ok(())
     }
 
-    /// What the plan has to know of them.
+    /// Returns the planner's view of the Secrets.
     pub(crate) fn observed(&self, nodes: &[String]) -> Secrets {
         let authority = self.authority().ok();
         let vouched = |holder: &Holder, certificate: Option<String>| {
@@ -196,7 +196,7 @@ impl ClusterSecrets {
             .collect()
     }
 
-    /// What the operator needs to talk to this cluster's nodes; none before its certificate is there.
+    /// Returns the operator's TLS credentials for this cluster, or `None` until its certificate is issued.
     pub(crate) fn operator_trust(&self) -> Option<OperatorTrust> {
         Some(OperatorTrust {
             cluster_id: self.cluster_id.clone(),
@@ -206,7 +206,7 @@ impl ClusterSecrets {
         })
     }
 
-    /// Creates a Secret that does not exist; finding it there after all is success.
+    /// Creates a Secret. Succeeds if it already exists.
     pub(crate) async fn create(
         &self,
         context: &Context,
@@ -229,7 +229,7 @@ impl ClusterSecrets {
                     (AUTHORITY_KEY_FILE, authority.key()),
                 ])
             }
-            // An authority made by an earlier action of the same plan is not in `found`: the next plan completes it.
+            // A CA created by an earlier action of the same plan is not in `found`. The next plan adds its bundle.
             SecretKind::NodeTls => self.bundle_data(),
             SecretKind::Administrator => {
                 let token = new_administrator_token().map_err(trust)?;
@@ -285,7 +285,7 @@ impl ClusterSecrets {
             .map_err(Failure::api(format!("write Secret {name}")))
     }
 
-    /// Makes a new authority; the old certificate stays in the bundle.
+    /// Generates a new CA. The old certificate stays in the bundle.
     pub(crate) async fn renew_authority(
         &self,
         context: &Context,
@@ -303,7 +303,7 @@ impl ClusterSecrets {
         self.apply(context, cluster, SecretKind::Authority, data).await
     }
 
-    /// Issues certificates for nodes and, when asked, for the operator; others stay as they are.
+    /// Issues certificates for nodes and optionally for the operator. Other certificates are unchanged.
     pub(crate) async fn issue(
         &self,
         context: &Context,
@@ -311,7 +311,7 @@ impl ClusterSecrets {
         nodes: &[String],
         operator: bool,
     ) -> Result<(), Failure> {
-        // Read again: an earlier action of this plan may have made the authority.
+        // Read again, because an earlier action of this plan may have created the CA.
         let fresh = Self::read(context, cluster).await?;
         let authority = fresh.authority()?;
         let now = Timestamp::now();

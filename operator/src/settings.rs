@@ -1,4 +1,4 @@
-//! What the operator is told: arguments, or variables of the same name.
+//! The operator's settings, from flags or environment variables.
 
 use clap::{Parser, Subcommand};
 use std::net::SocketAddr;
@@ -67,7 +67,7 @@ pub(crate) enum Command {
 }
 
 impl Settings {
-    /// The settings of logs, metrics and traces.
+    /// Returns the settings for logs, metrics and traces.
     pub(crate) fn telemetry(&self) -> tim_telemetry::Settings {
         let mut telemetry = tim_telemetry::Settings::new("tim-operator", env!("CARGO_PKG_VERSION"));
         telemetry.otlp_endpoint.clone_from(&self.otlp_endpoint);

@@ -1,4 +1,4 @@
-//! Single nodes: drain, undrain, delete, and taking a lost one out of the control group.
+//! Actions on individual nodes: drain, undrain, delete, and removal from the control group.
 
 use super::objects::{gone, namespaced, only};
 use crate::context::Context;
@@ -12,7 +12,7 @@ use kube::runtime::events::EventType;
 use tim_plan::action::DeleteReason;
 use tim_proto::control::v1::{DrainRequest, RemoveVoterRequest, UndrainRequest};
 
-/// Asks a node to drain, or to go on. The drain belongs to the pod's uid.
+/// Starts or continues a drain. Its ID is the pod's UID.
 pub(super) async fn drain(
     context: &Context,
     seen: &Seen,
@@ -36,7 +36,7 @@ pub(super) async fn drain(
     Ok(())
 }
 
-/// Asks a draining node to serve again.
+/// Cancels a drain, so that the node serves again.
 pub(super) async fn undrain(context: &Context, seen: &Seen, node: &str, uid: &str) -> Result<(), Failure> {
     let (trust, address) = reach(seen, node, Some(uid))?;
     let request = UndrainRequest {
@@ -51,7 +51,7 @@ pub(super) async fn undrain(context: &Context, seen: &Seen, node: &str, uid: &st
     Ok(())
 }
 
-/// Asks a serving node to take one that is gone out of the control group.
+/// Asks a serving node to remove a lost voter from the control group.
 pub(super) async fn remove_voter(
     context: &Context,
     seen: &Seen,
@@ -78,7 +78,7 @@ pub(super) async fn remove_voter(
     }
 }
 
-/// Deletes this life of a pod; the StatefulSet makes it again while its ordinal is wanted.
+/// Deletes the pod with this UID. The StatefulSet recreates it if its ordinal is still wanted.
 pub(super) async fn delete(
     context: &Context,
     seen: &Seen,

@@ -1,4 +1,4 @@
-//! Objects of applied kinds, and Secrets on deletion.
+//! Applies and deletes a cluster's objects.
 
 use crate::context::Context;
 use crate::drift::covers;
@@ -16,7 +16,7 @@ use tim_plan::action::ObjectId;
 use tim_plan::names;
 use tim_plan::ownership::Ownership;
 
-/// Writes one desired object. One that somebody else made is left alone.
+/// Applies one desired object. An object that belongs to another owner is not modified.
 pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     let namespace = cluster.namespace().unwrap_or_default();
@@ -53,7 +53,7 @@ pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Resu
     Ok(())
 }
 
-/// Notes what the server made of an applied object: as long as nobody edits it, that is no drift.
+/// Records the version of an applied object, so that the API server's own mutations do not count as drift.
 pub(super) fn remember(context: &Context, applied: &(impl Resource + Serialize), wanted: &Value) {
     if serde_json::to_value(applied).is_ok_and(|live| covers(&live, wanted)) {
         return;
@@ -66,7 +66,7 @@ pub(super) fn remember(context: &Context, applied: &(impl Resource + Serialize),
         .insert(meta.uid.clone().unwrap_or_default(), version);
 }
 
-/// Deletes an owned object that is not desired any more.
+/// Deletes an owned object that is not desired.
 pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectId) -> Result<(), Failure> {
     let namespace = cluster.namespace().unwrap_or_default();
     let Some(api) = kinds::api(&context.client, &namespace, &id.kind) else {
@@ -93,7 +93,7 @@ pub(super) async fn delete_secret(context: &Context, seen: &Seen, kind: SecretKi
     remove(context, cluster, &ObjectId::new("Secret", name)).await
 }
 
-/// Deletes this very object and no other of its name.
+/// Returns parameters that delete only the object with this UID.
 pub(super) fn only(uid: Option<String>) -> DeleteParams {
     DeleteParams {
         preconditions: Some(Preconditions {
@@ -104,7 +104,7 @@ pub(super) fn only(uid: Option<String>) -> DeleteParams {
     }
 }
 
-/// What is not there any more, or is another object by now, needs no deletion.
+/// Treats a deletion as successful if the object is already gone or has been replaced.
 pub(super) fn gone<T>(result: kube::Result<T>, operation: &str) -> Result<(), Failure> {
     match result {
         Ok(_) => Ok(()),
@@ -113,7 +113,7 @@ pub(super) fn gone<T>(result: kube::Result<T>, operation: &str) -> Result<(), Fa
     }
 }
 
-/// The API of pods and the like in the cluster's namespace.
+/// Returns the API of a kind in the cluster's namespace.
 pub(super) fn namespaced<K>(context: &Context, cluster: &TimCluster) -> Api<K>
 where
     K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,

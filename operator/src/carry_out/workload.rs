@@ -13,16 +13,16 @@ use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
 use tim_plan::names;
 
-/// What becomes of the nodes when the workload is deleted.
+/// What happens to the pods when the workload is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Nodes {
-    /// They go on; a new workload adopts them.
+    /// They keep running, and a new workload adopts them.
     Keep,
     /// They are deleted with it.
     Delete,
 }
 
-/// Writes the StatefulSet with that many ordinals, onto exactly the state that was observed.
+/// Applies the StatefulSet with that many replicas, provided that it is unchanged since it was observed.
 pub(super) async fn apply(
     context: &Context,
     seen: &Seen,
@@ -98,7 +98,7 @@ pub(super) async fn delete(
     gone(deleted, &format!("delete StatefulSet {name}"))
 }
 
-/// Asks for a larger volume; the storage class has to allow it.
+/// Requests a larger volume. The StorageClass must allow expansion.
 pub(super) async fn grow_volume(
     context: &Context,
     cluster: &TimCluster,

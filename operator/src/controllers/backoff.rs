@@ -43,7 +43,7 @@ impl Retries {
         !actions.any(|(failed, due)| steps::is_same(&failed.action, action) && now < *due)
     }
 
-    /// Forgets the failures of `action`, and returns how many there were.
+    /// Clears the failures of `action`, and returns how many there were.
     pub(super) fn clear(&mut self, action: &Action) -> u32 {
         let mut actions = self.actions.iter();
         let index = actions.position(|(failed, _)| steps::is_same(&failed.action, action));

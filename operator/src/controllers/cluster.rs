@@ -1,4 +1,4 @@
-//! One reconcile of a TimCluster: look, plan, carry out, write the status, say what has changed.
+//! Reconciles a TimCluster: observes, plans, executes the actions, writes the status and emits Events.
 
 use super::backoff::Retries;
 use super::status;
@@ -18,7 +18,7 @@ use tim_telemetry::{Kind, Span, attribute, names};
 /// The shortest interval for a cluster that has no action to retry and no node to poll. Watches report its changes.
 const WAITING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The result of carrying out a plan.
+/// The result of executing a plan.
 #[derive(Default)]
 struct Progress {
     /// Actions that were attempted.
@@ -27,7 +27,7 @@ struct Progress {
     error_type: Option<&'static str>,
 }
 
-/// Brings the cluster one step nearer to its spec.
+/// Runs one reconciliation.
 pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -> Result<Action, Failure> {
     let started = Instant::now();
     super::recovery::forward(&context, &cluster).await?;

@@ -1,4 +1,4 @@
-//! One reconcile of a TimRepartition: the nodes do the work, this asks them to begin and tells what they say.
+//! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their progress.
 
 use super::status;
 use crate::carry_out::write_finalizer;
@@ -19,15 +19,15 @@ use tim_plan::observed::{NodeReport, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Known, Observed};
 use tim_proto::control::v1::{CancelRepartitionRequest, RepartitionReply, RepartitionStatusRequest};
 
-/// The nodes of a cluster, as far as a repartition needs them.
+/// The connection details of a cluster's nodes.
 pub(super) struct Nodes {
     pub(super) trust: OperatorTrust,
-    /// Nodes that answer, the control group's leader first: it drives the work.
+    /// The responding nodes. The control group's leader is first, because it runs the operation.
     pub(super) answering: Vec<NodeAddress>,
     pub(super) reports: Vec<NodeReport>,
 }
 
-/// Brings the repartition one step further.
+/// Runs one reconciliation.
 pub(crate) async fn reconcile(
     repartition: Arc<TimRepartition>,
     context: Arc<Context>,
@@ -127,7 +127,7 @@ async fn observe(
     })
 }
 
-/// Asks node after node; the first that knows the operation is believed.
+/// Queries the nodes in turn, and returns the first report of the operation.
 async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
     let mut known = Known::Silence;
     for node in &nodes.answering {
@@ -154,7 +154,7 @@ async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
     known
 }
 
-/// Carries the actions out. What the nodes refuse comes back as code and details.
+/// Executes the actions. Returns the error code and details if the nodes refuse one.
 async fn carry_out(
     context: &Context,
     repartition: &TimRepartition,

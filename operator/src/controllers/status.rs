@@ -1,4 +1,4 @@
-//! Writing statuses: only when they differ, and what has changed is said as Events.
+//! Writes a status if it has changed, and emits Events for the changes.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -10,10 +10,10 @@ use tim_catalogue::Report;
 use tim_crds::{API_VERSION, TimCluster, TimClusterStatus, TimRepartition, TimRepartitionStatus, labels};
 use tim_plan::condition::{self, Judgement};
 
-/// Condition that says whether the last plan could be carried out.
+/// Condition that shows whether the last plan could be executed.
 const RECONCILED: &str = "Reconciled";
 
-/// Returns the present status with `Reconciled` set to the reason why the cluster cannot be observed.
+/// Returns the current status with `Reconciled` set to the reason why the cluster cannot be observed.
 pub(crate) fn unobservable(cluster: &TimCluster, report: &Report) -> TimClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     let judgement = vec![Judgement::because(RECONCILED, "False", report)];
@@ -114,7 +114,7 @@ where
         .await
     {
         Ok(_) => Ok(()),
-        // Deleted meanwhile, its finalizer being gone: there is nothing left to describe.
+        // The object was deleted after its finalizer was removed.
         Err(kube::Error::Api(answer)) if answer.is_not_found() => Ok(()),
         Err(error) => Err(Failure::api(format!("write the status of {kind} {name}"))(error)),
     }

@@ -1,4 +1,4 @@
-//! Pods as the plan sees nodes.
+//! Converts pods to the planner's nodes.
 
 use crate::node_links::NodeAddress;
 use jiff::Timestamp;
@@ -14,7 +14,7 @@ use tim_plan::names;
 use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER, ZONE_VOLUME};
 use tim_plan::observed::{Node, NodePhase, NodeReport, Termination, Trouble, Warning};
 
-/// Reasons of a waiting container that mean: this image does not start.
+/// Waiting reasons of a container whose image is unusable.
 const IMAGE_TROUBLE: [&str; 5] = [
     "ErrImagePull",
     "ImagePullBackOff",
@@ -30,10 +30,10 @@ const CREATION_TROUBLE: [&str; 3] = [
 ];
 /// Annotation that `kubectl rollout restart` puts on the pod template.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
-/// Reason of a container that ends again and again.
+/// Waiting reason of a container in a crash loop.
 const CRASHING: &str = "CrashLoopBackOff";
 
-/// A pod as a node, with what it says of itself; none for a pod that is not one of this cluster's nodes.
+/// Converts a pod and its report to a node. Returns `None` if the pod is not one of this cluster's nodes.
 pub(crate) fn node(
     cluster: &str,
     pod: &Pod,
@@ -62,7 +62,7 @@ pub(crate) fn node(
     })
 }
 
-/// Where a pod's control API is; none while it has no address.
+/// Returns the address of a pod's control API, or `None` until the pod has an IP address.
 pub(crate) fn address(pod: &Pod) -> Option<NodeAddress> {
     let ip = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
     Some(NodeAddress {
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_cannot_be_pulled_is_said_with_its_name() {
+    fn image_pull_failure_names_the_image() {
         let pod = pod(json!({"phase": "Pending", "containerStatuses": [{
             "name": "node", "image": "nowhere/tim:1", "imageID": "", "ready": false, "restartCount": 0,
             "state": {"waiting": {"reason": "ImagePullBackOff"}}}]}));

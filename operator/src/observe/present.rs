@@ -1,4 +1,4 @@
-//! Live objects against desired ones.
+//! Compares live objects with desired ones.
 
 use crate::context::Context;
 use crate::drift::covers;
@@ -93,7 +93,7 @@ pub(super) fn objects(
         .collect()
 }
 
-/// One live object.
+/// Reads one live object.
 pub(crate) async fn live_object(
     context: &Context,
     namespace: &str,
@@ -110,7 +110,7 @@ pub(crate) async fn live_object(
     }
 }
 
-/// The StatefulSet as the plan sees it.
+/// Converts the StatefulSet to the planner's workload.
 pub(crate) fn workload(
     context: &Context,
     cluster: &TimCluster,
@@ -159,7 +159,7 @@ fn is_ours(object: &impl Resource, cluster: &TimCluster) -> bool {
     }
 }
 
-/// Whether a live object lacks something desired that it had after it was applied.
+/// Returns whether a live object has lost a desired value since it was applied.
 fn is_drifted(context: &Context, object: &impl Resource, live: &Value, wanted: &Value) -> bool {
     if covers(live, wanted) {
         return false;
@@ -170,8 +170,8 @@ fn is_drifted(context: &Context, object: &impl Resource, live: &Value, wanted: &
     applied.get(meta.uid.as_deref().unwrap_or_default()) != Some(&version)
 }
 
-/// What stays the same until somebody edits an object: the generation where the kind has one, since its resource version
-/// moves with every status.
+/// Returns a version that changes only when the object is edited. Prefers the generation, because the resource version
+/// also changes with every status update.
 pub(crate) fn version(generation: Option<i64>, resource_version: Option<&str>) -> String {
     match generation {
         Some(generation) => format!("generation {generation}"),

@@ -1,4 +1,4 @@
-//! What the spec refers to: Secrets with DSNs and configuration, and the repartitions of the cluster.
+//! Reads the objects that the spec references, and the cluster's repartitions and backups.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -35,7 +35,7 @@ pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result
     })
 }
 
-/// What the `certificateSecretRef` of each listener leads to; the key is compared with the certificate and not kept.
+/// Resolves each listener's `certificateSecretRef`. The private key is checked against the certificate and discarded.
 pub(crate) async fn listener_certificates(
     context: &Context,
     cluster: &TimCluster,
@@ -46,7 +46,7 @@ pub(crate) async fn listener_certificates(
             None => ListenerCertificate::SecretMissing,
             Some(secret) => {
                 let (certificate, key) = listener_parts(&secret);
-                // As a node will judge it.
+                // The same validation as on the node.
                 let judged = ServerCertificate::from_pem(certificate, key);
                 ListenerCertificate::judged(judged.map(|found| (found.not_before(), found.not_after())))
             }
@@ -56,7 +56,7 @@ pub(crate) async fn listener_certificates(
     Ok(found)
 }
 
-/// The content of each of `config.secretRefs`, by `NAME/KEY`.
+/// Reads the content of each of `config.secretRefs`, by `NAME/KEY`.
 pub(crate) async fn config_secrets(
     context: &Context,
     cluster: &TimCluster,

@@ -106,7 +106,7 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    /// They are often larger than the rest of an object, and snapshots stay in the cache.
+    /// Drops managed fields. They are often larger than the rest of an object, and snapshots are cached.
     fn drop_managed_fields(&mut self) {
         let objects = self.objects.values_mut().map(|object| &mut object.metadata);
         objects
