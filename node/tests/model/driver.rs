@@ -38,7 +38,7 @@ pub(crate) fn markers(data: &[u8]) -> Vec<Marker> {
     numbers.map(|(number, _)| number.parse().unwrap()).collect()
 }
 
-/// What the devices have received since it was last taken.
+/// The frames and notifications that the devices have received since the last check.
 #[derive(Default)]
 pub(crate) struct Received {
     pub(crate) markers: BTreeSet<(User, Device, Marker)>,

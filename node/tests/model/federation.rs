@@ -34,10 +34,11 @@ fn host(user: User) -> usize {
 /// Changes that may be concurrent with the loss of their permission.
 #[derive(Default)]
 struct Races {
-    /// Since the clusters last agreed: who has lost the right to write to which conversation, and who has left the room.
+    /// Since the clusters last agreed: the users that lost write permission, by conversation, and those that left the
+    /// room.
     restricted: BTreeSet<(User, Chat)>,
     departed: BTreeSet<User>,
-    /// Since then too: who has written to which message.
+    /// Since the clusters last agreed: the users that wrote to each message.
     written: Vec<(User, Marker)>,
     /// Content that is concurrent with a restriction of its sender may be void on some clusters only.
     maybe_void: BTreeSet<Marker>,
@@ -168,7 +169,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Nodes refuse what addresses do not support, and search no ciphertext.
+    /// Checks that nodes refuse requests that addresses do not support, and search no ciphertext.
     async fn check_refusals(&mut self) -> Checked {
         let found = self.read(FOUNDER, Request::Search(None)).await;
         check!(

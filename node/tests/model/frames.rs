@@ -294,7 +294,7 @@ fn piece(id: Marker, offset: usize, text: String) -> TimRequest {
     }
 }
 
-/// Returns what a step searches for: all texts, or those whose number has one first digit.
+/// Returns a step's search term. It matches all texts, or those whose number starts with one digit.
 pub(crate) fn needle(marker: Marker) -> String {
     if marker.is_multiple_of(2) {
         "~MARKER".to_owned()

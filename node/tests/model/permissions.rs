@@ -13,7 +13,7 @@ const CALLER: User = 2;
 const OTHER: User = 3;
 /// The messages that the caller and the other user have sent.
 const OWN: usize = 1;
-/// It has a file.
+/// This message has a file.
 const OTHERS: usize = 3;
 /// The founder's link to the room, and the step that is checked.
 const LINK: usize = 4;

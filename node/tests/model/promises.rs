@@ -5,7 +5,7 @@ use crate::checker::{Checker, POLL_INTERVAL};
 use crate::state::Model;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What must hold once the sites agree.
+/// The state that must hold once the sites agree.
 #[derive(Default)]
 pub(crate) struct Promised {
     /// By message: its latest text under `None`, and each user's reaction.
@@ -162,7 +162,8 @@ fn can_name(user: User, chat: Chat) -> bool {
     matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some()
 }
 
-/// Deleting an account or a room is left out: it would void the other side's promises. So is what closes connections.
+/// Performs an action, and returns whether it was acknowledged. Skips deleting an account or a room, which would void
+/// the other side's promises, and actions that close connections.
 pub(crate) async fn is_acknowledged(checker: &mut Checker<'_>, marker: Marker, action: Action) -> bool {
     let Checker { driver, model, .. } = checker;
     let is_known = action

@@ -1,4 +1,4 @@
-//! Checks what the databases hold.
+//! Checks the rows in the databases.
 
 use crate::action::{Chat, Marker, User};
 use crate::checker::{Checked, Checker, POLL_INTERVAL, Violation, check};

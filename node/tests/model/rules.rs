@@ -1,4 +1,4 @@
-//! Who may do what, and what it changes.
+//! The model's permissions, and the effect of each action.
 
 mod admin;
 mod messages;

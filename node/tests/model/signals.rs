@@ -163,7 +163,8 @@ impl Expected {
         }
     }
 
-    /// Pieces go to those who would get the message now, unless a hook has yet to see it. Whoever will not get it is notified.
+    /// Adds the signals of a streamed message. Pieces go to its current recipients, unless a hook has yet to see it.
+    /// Users that will not get the message are notified.
     pub(crate) fn of_stream(&mut self, before: &Model, after: &Model, (marker, action): (Marker, Action)) {
         let Some(Stream { id, writer, chat, .. }) = after.stream.or(before.stream) else {
             return;
@@ -220,7 +221,7 @@ impl Expected {
                     |user| !room.members.contains(&user) && after.rooms[number].members.contains(&user);
                 match request {
                     _ if has_joined(user) => self.notify(user, [user], business::PASS_ROOM),
-                    // Invitations come and go without a notice.
+                    // Creating or withdrawing an invitation causes no notice.
                     RoomRequest::Add(target, _) if !has_joined(target) => {}
                     RoomRequest::Remove(target) if room.invited.contains_key(&target) => {}
                     RoomRequest::Join(_) => self.notify(user, room.leaders(), business::ADD_ROOM),

@@ -1,11 +1,11 @@
-//! The model's state, and who may see what in it.
+//! The model's state and its visibility rules.
 
 use crate::action::{
     Chat, Device, Marker, OPEN, PRIVATE, Policy, RoomNumber, Setting, USERS, User, mentioned,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one side has done about the other.
+/// One user's side of a relationship with another.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Relation {
     #[default]
@@ -37,7 +37,7 @@ pub(crate) struct Room {
     /// The users that have blocked the room.
     pub(crate) blockers: BTreeSet<User>,
     pub(crate) muted: [Switch; USERS],
-    /// By [`Setting`].
+    /// Indexed by [`Setting`].
     pub(crate) settings: [Switch; 3],
     /// The field that holds a large description.
     pub(crate) described: Option<bool>,
@@ -120,7 +120,7 @@ pub(crate) struct Stream {
 pub(crate) struct Link {
     pub(crate) room: RoomNumber,
     pub(crate) creator: User,
-    /// The room's count when the link was created.
+    /// The room's number of revocations when the link was created.
     pub(crate) revocations: usize,
 }
 
@@ -143,7 +143,7 @@ pub(crate) enum Listing<'a> {
         members: usize,
         is_leader: bool,
         is_muted: bool,
-        /// By [`Setting`].
+        /// Indexed by [`Setting`].
         settings: [bool; 3],
     },
 }
@@ -151,7 +151,7 @@ pub(crate) enum Listing<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Model {
     pub(crate) policy: Policy,
-    /// What the first index has done about the second.
+    /// `relations[a][b]` is user `a`'s side of its relationship with `b`.
     pub(crate) relations: [[Relation; USERS]; USERS],
     pub(crate) rooms: [Room; 2],
     pub(crate) messages: BTreeMap<Marker, Message>,
@@ -160,7 +160,7 @@ pub(crate) struct Model {
     pub(crate) texts: BTreeMap<Marker, Stored>,
     /// The messages that were posted to the admin API, with their authors.
     pub(crate) posted: BTreeMap<Marker, User>,
-    /// Histories have one at a time.
+    /// A history has at most one open streamed message.
     pub(crate) stream: Option<Stream>,
     pub(crate) pins: BTreeSet<Marker>,
     pub(crate) read: BTreeMap<(User, Chat), Marker>,
@@ -245,7 +245,7 @@ impl Model {
         })
     }
 
-    /// The rule of visibility: a text that still exists may reach its recipients, and those whose history holds it.
+    /// The visibility rule: a text that still exists may reach its recipients, and the users whose history holds it.
     pub(crate) fn may_see(&self, user: User, marker: Marker) -> bool {
         let holds =
             |message: &Message| self.can_read(user, message) && message.markers().any(|own| own == marker);
@@ -287,7 +287,7 @@ impl Model {
             .map(|(marker, _)| *marker)
     }
 
-    /// Returns those who see a user's read position, and whose positions it sees.
+    /// Returns the users that exchange read positions with `user`.
     pub(crate) fn shares_receipts(&self, user: User, chat: Chat) -> BTreeSet<User> {
         match chat.peer_of(user) {
             Some(peer) if self.blocks(user, peer) || self.blocks(peer, user) => [user].into(),

@@ -1,7 +1,7 @@
-//! The examples for writers of clients, as they are documented, against three nodes of which one is killed: what was
-//! acknowledged arrives once and in order. They take whatever the server takes, and stay away when it says no.
-//! `e2e/test-all.sh tests` brings Node, Python and Go and runs these; without them they would fail, so `cargo test`
-//! leaves them out.
+//! Runs the documented example clients against three nodes, one of which is killed: acknowledged messages arrive once
+//! and in order. The examples also accept large messages, and stop reconnecting after a refused login.
+//!
+//! The tests are ignored by default, because the examples need Node, Python and Go.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
@@ -19,14 +19,14 @@ use tim_wire::extension::message::REPLY_TO;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// How long one line of a running example may take; Go is compiled first.
+/// The timeout for one line of an example's output. It includes compiling the Go example.
 const LINE_PATIENCE: Duration = Duration::from_secs(240);
 /// How many messages each example sends.
 const MESSAGES: usize = 300;
-/// After so many of them the node dies.
+/// The node is killed after this many messages.
 const KILL_AT: usize = 100;
 
-/// An example that runs, in a process group of its own: `go run` and `cargo run` start the program as their child.
+/// A running example. It has its own process group, because `go run` and `cargo run` start the binary as a child.
 struct Example {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -48,7 +48,7 @@ impl Example {
         }
     }
 
-    /// The next line that begins like that; others are passed over. Nothing once the example has ended.
+    /// Returns the next line that starts with `beginning`, or `None` once the example has exited.
     async fn line(&mut self, beginning: &str) -> Option<String> {
         loop {
             let line = tokio::time::timeout(LINE_PATIENCE, self.lines.next_line()).await;
@@ -62,15 +62,15 @@ impl Example {
     }
 }
 
-/// What each example is held to.
+/// Runs all checks on one example.
 async fn is_a_client(name: &str, command: impl Fn() -> Command) {
     Box::pin(loses_nothing(name, &command)).await;
-    Box::pin(takes_what_is_large(name, &command)).await;
-    Box::pin(stays_away_when_refused(name, &command)).await;
+    Box::pin(receives_a_large_message(name, &command)).await;
+    Box::pin(stops_after_a_refused_login(name, &command)).await;
 }
 
-/// A message that is three times as large as many libraries take, and six times as large again in JSON.
-async fn takes_what_is_large(name: &str, command: impl Fn() -> Command) {
+/// Sends a message of three times the default limit of many libraries. JSON makes it six times larger again.
+async fn receives_a_large_message(name: &str, command: impl Fn() -> Command) {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let mut receiver = Example::start(&mut command(), &[&cluster.client_url(0), "bob", "secret"]);
     let online = receiver.line("online as ").await.unwrap();
@@ -81,14 +81,14 @@ async fn takes_what_is_large(name: &str, command: impl Fn() -> Command) {
     carol.notice(5).await;
     let text = "\u{1}".repeat(3 << 20);
     carol.say(bob, &text).await;
-    // A client that cannot take it comes online again, is given it again, and so on.
+    // A client that cannot receive it would reconnect and get it again, for ever.
     let next = receiver.line("").await.unwrap();
     assert!(next.starts_with("received "), "{name}: {next:.80}");
     assert!(next.ends_with(&text), "{name}: {} bytes", next.len());
 }
 
-/// The password is changed while the client is online, and then its connection breaks.
-async fn stays_away_when_refused(name: &str, command: impl Fn() -> Command) {
+/// Changes the password while the client is online, and then breaks its connection.
+async fn stops_after_a_refused_login(name: &str, command: impl Fn() -> Command) {
     let mut it = Administered::start(1, "").await;
     let url = it.cluster.client_url(0);
     let mut example = Example::start(&mut command(), &[&url, "bob", "secret"]);
@@ -101,7 +101,7 @@ async fn stays_away_when_refused(name: &str, command: impl Fn() -> Command) {
     assert_eq!(example.line("").await, None, "{name} goes on after a no");
 }
 
-/// Two run the example; the node that both are on is killed half-way.
+/// Runs two copies of the example on one node, and kills that node half-way.
 async fn loses_nothing(name: &str, command: impl Fn() -> Command) {
     let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     cluster.see_each_other(3).await;
@@ -143,7 +143,7 @@ impl Drop for Example {
     fn drop(&mut self) {
         if let Some(group) = self.process.id() {
             let group = format!("-{group}");
-            // One that has ended already has nothing to be ended.
+            // This fails if the example has already exited.
             let _ = std::process::Command::new("kill")
                 .args(["-9", "--", &group])
                 .status();
@@ -156,7 +156,7 @@ fn examples() -> PathBuf {
 }
 
 #[test]
-fn each_has_at_most_60_lines() {
+fn each_example_has_at_most_60_lines() {
     for file in [
         "javascript/client.mjs",
         "python/client.py",
@@ -175,11 +175,11 @@ fn each_has_at_most_60_lines() {
 }
 
 #[test]
-fn the_table_of_commands_is_meant_for_one_folder() {
+fn documented_commands_run_from_one_directory() {
     let text = std::fs::read_to_string(examples().join("README.md")).unwrap();
     let (before, table) = text.split_once("|---|").unwrap();
     assert!(before.contains("\nexport URLS=ws://"), "the commands use $URLS");
-    // Whoever has gone into a folder does not find the file of the next command.
+    // After a `cd`, the next command would not find its file.
     assert!(!table.contains("`cd "), "{table}");
     let words = table.split([' ', '`']);
     let files: Vec<_> = words
@@ -191,7 +191,7 @@ fn the_table_of_commands_is_meant_for_one_folder() {
     }
 }
 
-/// A program, or the one that a variable names.
+/// Returns a command for the binary that `variable` names, or else for `otherwise`.
 fn program(variable: &str, otherwise: &str) -> Command {
     Command::new(std::env::var(variable).unwrap_or_else(|_| otherwise.to_owned()))
 }

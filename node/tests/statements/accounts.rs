@@ -1,4 +1,4 @@
-//! Sections 8 and 17: registering, tokens, logins, ids.
+//! Sections 8 and 17: registration, tokens, logins and account IDs.
 
 use super::stage::{DEVICES_MAX, Stage, refusal};
 use super::statements;
@@ -10,33 +10,33 @@ use tim_wire::frame::client_frame;
 use tim_wire::{Command, TimAck, TimAuth, Token, WireStruct};
 
 statements!(
-    "8.1" "a new account is answered by its id" => a_new_account,
-    "8.1" "a name that is taken is answered 4101" => a_name_that_is_taken,
-    "8.1" "an empty name or password is answered 4104" => empty_credentials,
+    "8.1" "registration returns the account ID" => a_new_account,
+    "8.1" "a taken name gets 4101" => a_name_that_is_taken,
+    "8.1" "an empty name or password gets 4104" => empty_credentials,
     "8.1" "a password may be longer than 72 bytes" => a_long_password,
     "8.1" "the same name in another domain is another account" => domains,
-    "8.2" "a token is given as number and as text" => a_token_has_two_forms,
-    "8.2" "a wrong password for a token is answered 4102" => a_token_for_a_wrong_password,
-    "8.2" "a token that was not used in its time is answered 4115" => a_token_expires,
-    "8.3" "a login is answered by the id and two marks" => a_login,
-    "8.3" "a second login on a socket changes nothing, also who is logged in" => a_second_login,
-    "8.3" "a wrong password is answered 4105 and the socket stays open" => a_wrong_password,
-    "8.3" "a token logs in without a name, by number, digits or text, once" => tokens_log_in,
-    "8.3" "a token that is none is answered 4115" => no_token,
-    "8.3" "a token with another name is answered 4115" => a_token_of_somebody_else,
-    "8.3" "credentials that cannot be read are answered 4104" => unreadable_credentials,
-    "8.4" "who does not log in is closed after a time, with nothing said" => no_login,
-    "8.5" "one device too many waits a moment, then the oldest yields and is told by an ack 20" => too_many_devices,
-    "8.6" "who is blocked is told by an ack 20 and closed, and is answered 4105 from then on" => a_blocked_account,
-    "8.7" "frames sent before the login has finished are held and answered in order" => frames_behind_the_login,
-    "17" "ids are derived from name and domain" => derived_ids,
+    "8.2" "a token is returned as a number and as text" => a_token_has_two_forms,
+    "8.2" "a token request with a wrong password gets 4102" => a_token_for_a_wrong_password,
+    "8.2" "an expired token gets 4115" => a_token_expires,
+    "8.3" "a login returns the account, server and connection IDs" => a_login,
+    "8.3" "a second login on a socket is acknowledged and changes nothing" => a_second_login,
+    "8.3" "a wrong password gets 4105 and the socket stays open" => a_wrong_password,
+    "8.3" "a token logs in once without a name, as a number, digits or text" => tokens_log_in,
+    "8.3" "an unknown token gets 4115" => no_token,
+    "8.3" "a token with another name gets 4115" => token_with_another_name,
+    "8.3" "malformed credentials get 4104" => unreadable_credentials,
+    "8.4" "a connection without a login is closed silently after a timeout" => no_login,
+    "8.5" "a login beyond the session limit is refused for an interval, then evicts the oldest with ack 20" => too_many_devices,
+    "8.6" "a blocked account gets ack 20 and is closed, and its logins get 4105" => a_blocked_account,
+    "8.7" "frames sent before the login has finished are held and handled in order" => pipelined_login,
+    "17" "IDs derive from name and domain" => derived_ids,
 );
 
 async fn post(stage: &Stage, command: Command, auth: &TimAuth) -> TimAck {
     raw::post(stage.near(), command, stage.encoding, auth).await
 }
 
-/// Logs in on the far node; the ack and the connection.
+/// Logs in on the far node, and returns the ack and the connection.
 async fn log_in(stage: &Stage, auth: &TimAuth) -> (TimAck, Raw) {
     let mut client = stage.connect(stage.far()).await;
     client.send_struct(Command::Auth, auth).await;
@@ -119,7 +119,7 @@ async fn a_login(stage: &Stage) {
 }
 
 async fn a_token_expires(stage: &Stage) {
-    /// By default.
+    /// The default lifetime of a token.
     const LIFETIME: Duration = Duration::from_secs(10);
     stage.register("alice").await;
     let given = post(stage, Command::Token, &raw::auth(&stage.name("alice"), "secret")).await;
@@ -156,7 +156,7 @@ async fn no_login(stage: &Stage) {
 }
 
 async fn too_many_devices(stage: &Stage) {
-    /// By default.
+    /// The default of `sessions.login_interval_seconds`.
     const INTERVAL: Duration = Duration::from_secs(10);
     let name = "alice";
     stage.register(name).await;
@@ -172,7 +172,7 @@ async fn too_many_devices(stage: &Stage) {
         devices.push(stage.login(port, name).await);
     }
     let auth = raw::auth(&stage.name(name), "secret");
-    // Who is refused is disconnected before long.
+    // A refused connection is closed after the login timeout, so each attempt uses a new one.
     let logins = async {
         let mut newest = log_in(stage, &auth).await;
         while !newest.0.ok {
@@ -196,7 +196,7 @@ async fn too_many_devices(stage: &Stage) {
     }
 }
 
-/// Waits until a client has been told to stay away, and is closed.
+/// Waits for a forced logout and the end of the connection.
 async fn is_out(client: &mut Raw) {
     let told = client.ack(Command::Logout).await;
     assert_eq!((told.ok, told.tim_type, told.error), (true, 20, None));
@@ -265,7 +265,7 @@ async fn no_token(stage: &Stage) {
     }
 }
 
-async fn a_token_of_somebody_else(stage: &Stage) {
+async fn token_with_another_name(stage: &Stage) {
     stage.register("alice").await;
     let given = post(stage, Command::Token, &raw::auth(&stage.name("alice"), "secret")).await;
     let stolen = TimAuth {
@@ -291,7 +291,7 @@ async fn a_token_of_somebody_else(stage: &Stage) {
 }
 
 async fn unreadable_credentials(stage: &Stage) {
-    // No field can be named.
+    // These errors name no field, so `refusal` would reject them.
     let code = |ack: &TimAck| ack.error.as_ref().and_then(|error| error.code);
     for command in [Command::Register, Command::Token] {
         let frame = client_frame(command, stage.encoding, b"{");
@@ -308,7 +308,7 @@ async fn unreadable_credentials(stage: &Stage) {
     assert_eq!(code(&stranger.ack(Command::Auth).await), Some(4104));
 }
 
-async fn frames_behind_the_login(stage: &Stage) {
+async fn pipelined_login(stage: &Stage) {
     let (alice, mut bob) = stage.friends().await;
     alice.leaves().await;
     let mut client = stage.connect(stage.near()).await;

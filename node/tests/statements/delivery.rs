@@ -1,4 +1,4 @@
-//! Sections 9 and 11: confirmations, what waits for who is away, history.
+//! Sections 9 and 11: confirmations, offline messages and history.
 
 use super::stage::{DIRECT_HISTORY, Person, SHARED_CLASSES, Stage, history, numbers, refusal};
 use super::statements;
@@ -7,29 +7,29 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct};
 
 statements!(
-    "8.7" "what is asked right behind a change sees it" => right_behind_a_change,
-    "9" "messages want a confirmation, the sender's echo does not" => who_confirms,
-    "9" "notices, what takes back or burns, and what applications send want one, too" => who_else_is_confirmed,
-    "9" "without a confirmation a message comes again after 10 s, under another number and the same id" => once_more,
+    "8.7" "a pipelined query sees the preceding change" => pipelined_requests,
+    "9" "messages need a confirmation, but the sender's echo does not" => confirmed_messages,
+    "9" "notices, revocations, burns and application messages need a confirmation" => confirmed_notices,
+    "9" "an unconfirmed message is sent again after 10 s, with a new sync ID and the same ID" => redelivery,
     "9" "messages of one sender arrive in the order sent" => the_order_sent,
     "9" "each device of an account gets every message" => every_device,
-    "11.1" "where nothing waits the end comes at once" => nothing_waits,
-    "11.1" "what waits comes in batches of ten, oldest first, each after the confirmation of the one before, then the end" => batches,
-    "11.1" "what was taken back comes as a notice with its number" => a_notice_waits,
-    "11.1" "a batch that is not confirmed waits for the next login" => an_unconfirmed_batch,
-    "11.1" "devices that share a cursor get what waited once together, and all others get it as well" => a_shared_cursor,
-    "11.2" "history is inclusive, newest first, and counted" => history_by_number,
+    "11.1" "without offline messages the end marker comes at once" => nothing_waits,
+    "11.1" "offline messages come in batches of ten, oldest first, each after the previous is confirmed" => batches,
+    "11.1" "a message revoked while offline is replaced by a notice with its mid" => a_notice_waits,
+    "11.1" "an unconfirmed batch is delivered again at the next login" => an_unconfirmed_batch,
+    "11.1" "devices that share a cursor get offline messages once, and other devices get them too" => a_shared_cursor,
+    "11.2" "history is inclusive, newest first, and limited by count" => history_by_number,
     "11.2" "a page of history has at most a hundred messages" => history_has_pages,
     "11.2" "history goes back from a time" => history_by_time,
-    "11.2" "history needs no friendship" => history_of_strangers,
-    "11.2" "an empty history is answered by an empty list" => an_empty_history,
-    "11.2" "history needs kind, place, number and count" => history_needs_its_fields,
+    "11.2" "history needs no friendship" => history_without_friendship,
+    "11.2" "an empty history is an empty list" => an_empty_history,
+    "11.2" "a history request needs type, conversation, mid and count" => history_needs_its_fields,
     "11.2" "messages in history are as stored" => history_as_stored,
 );
 
-/// Clients that wait for no answer in between.
-async fn right_behind_a_change(stage: &Stage) {
-    /// Behind a database that stands still for longer a request is answered before the messages are stored.
+/// Covers clients that pipeline their requests.
+async fn pipelined_requests(stage: &Stage) {
+    /// If the database stalls for longer, the node responds before the messages are stored.
     const OUTCOMES_LIMIT: Duration = Duration::from_secs(2);
     let (mut alice, mut bob) = stage.friends().await;
     for text in ["one", "two", "three"] {
@@ -61,7 +61,7 @@ async fn right_behind_a_change(stage: &Stage) {
     let mut stream = TimMessage::direct(&bob.id, operation::STREAM);
     stream.data_string = Some("not stored".to_owned());
     alice.send_struct(Command::Message, &stream).await;
-    // Each finds its own way to another node.
+    // Stored and transient messages take different paths between nodes, so their order is open.
     let mut heard = [bob.message().await.data_string, bob.message().await.data_string];
     heard.sort();
     assert_eq!(heard, ["not stored", "stored"].map(|text| Some(text.to_owned())));
@@ -71,7 +71,7 @@ async fn right_behind_a_change(stage: &Stage) {
     alice.has_nothing_of(Command::Nodes).await;
 }
 
-async fn who_confirms(stage: &Stage) {
+async fn confirmed_messages(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     alice.say(&bob.id, "hello").await;
     let (echo, sync_id) = alice.unconfirmed_message().await;
@@ -81,7 +81,7 @@ async fn who_confirms(stage: &Stage) {
     assert_eq!((message.mid, message.id), (echo.mid, echo.id));
 }
 
-async fn who_else_is_confirmed(stage: &Stage) {
+async fn confirmed_notices(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mut carol = stage.person(stage.near(), "carol").await;
     carol.add_friend(&bob.id).await;
@@ -94,7 +94,7 @@ async fn who_else_is_confirmed(stage: &Stage) {
         wants_confirmation(&mut carol).await.bn_type,
         Some(business::FRIEND)
     );
-    // His own doing, so it comes as an echo.
+    // Bob caused this notice, so it is an echo and needs no confirmation.
     bob.notice(business::FRIEND).await;
     let mid = alice.says(&bob.id, "one").await;
     bob.message().await;
@@ -120,14 +120,14 @@ async fn who_else_is_confirmed(stage: &Stage) {
     assert_eq!(wants_confirmation(&mut alice).await.od_type, operation::BURN);
 }
 
-/// The next message, which wants to be confirmed, and is.
+/// Returns the next message, which must request a confirmation, and confirms it.
 async fn wants_confirmation(person: &mut Person) -> TimMessage {
     let (message, sync_id) = person.unconfirmed_message().await;
     person.confirm(sync_id.unwrap()).await;
     message
 }
 
-async fn once_more(stage: &Stage) {
+async fn redelivery(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let asked = tokio::time::Instant::now();
     alice.says(&bob.id, "did you get it?").await;
@@ -168,8 +168,8 @@ async fn nothing_waits(stage: &Stage) {
     assert_eq!(alice.offline().await, [], "as often as it is asked");
 }
 
-/// Bob goes, and Alice says something meanwhile; the numbers.
-async fn says_to_who_is_away(alice: &mut Person, bob: Person, count: usize) -> Vec<i64> {
+/// Logs Bob out, sends him `count` messages, and returns their `mid`s.
+async fn send_while_offline(alice: &mut Person, bob: Person, count: usize) -> Vec<i64> {
     let id = bob.id.clone();
     bob.leaves().await;
     let mut mids = Vec::new();
@@ -181,7 +181,7 @@ async fn says_to_who_is_away(alice: &mut Person, bob: Person, count: usize) -> V
 
 async fn batches(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
-    let mids = says_to_who_is_away(&mut alice, bob, 23).await;
+    let mids = send_while_offline(&mut alice, bob, 23).await;
     let mut bob = stage.connect(stage.far()).await;
     bob.login(&stage.name("bob"), "secret").await;
     bob.ask_offline().await;
@@ -221,7 +221,7 @@ async fn batches(stage: &Stage) {
 async fn a_notice_waits(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
-    let mids = says_to_who_is_away(&mut alice, bob, 2).await;
+    let mids = send_while_offline(&mut alice, bob, 2).await;
     let revoke = TimMessage {
         mid: Some(mids[1]),
         ..TimMessage::direct(&id, operation::REVOKE)
@@ -247,7 +247,7 @@ async fn a_notice_waits(stage: &Stage) {
 
 async fn an_unconfirmed_batch(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
-    let mids = says_to_who_is_away(&mut alice, bob, 3).await;
+    let mids = send_while_offline(&mut alice, bob, 3).await;
     let mut hasty = stage.connect(stage.far()).await;
     hasty.login(&stage.name("bob"), "secret").await;
     hasty.ask_offline().await;
@@ -275,7 +275,7 @@ async fn a_shared_cursor(stage: &Stage) {
     let (device, waited) = stage.device(stage.near(), "bob", phone).await;
     assert_eq!(waited, ["one", "two", "three"]);
     device.close().await;
-    // What was confirmed is durable once the class itself is given nothing more.
+    // The confirmations are durable once the class gets no offline messages.
     loop {
         let (device, waited) = stage.device(stage.near(), "bob", phone).await;
         device.close().await;
@@ -327,7 +327,7 @@ async fn history_has_pages(stage: &Stage) {
     }
 }
 
-async fn history_of_strangers(stage: &Stage) {
+async fn history_without_friendship(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mid = alice.says(&bob.id, "remember").await;
     bob.asks(business::REMOVE_ROSTER, &alice.id).await;

@@ -11,26 +11,26 @@ use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct};
 
 statements!(
-    "1" "the path / is taken like /tim" => the_root_is_taken,
-    "1" "another path is answered 404" => another_path,
-    "1" "a text message of a client is taken like a binary one" => text_messages,
-    "1" "a message in fragments is put together" => fragments,
-    "1" "a ping of the WebSocket is answered" => pings_of_the_websocket,
-    "1" "what the server sends is binary and in one piece" => whole_messages,
+    "1" "the path / works like /tim" => the_root_is_taken,
+    "1" "another path gets 404" => another_path,
+    "1" "a WebSocket text message is handled like a binary one" => text_messages,
+    "1" "a fragmented WebSocket message is reassembled" => fragments,
+    "1" "a WebSocket ping gets a pong" => pings_of_the_websocket,
+    "1" "the server sends only binary, unfragmented messages" => whole_messages,
     "1" "an ack on /tim2 never carries the JSON bit" => acks_over_http,
-    "1" "another command or nothing on /tim2 is answered by nothing" => other_commands_over_http,
+    "1" "another command or an empty body on /tim2 gets an empty response" => other_commands_over_http,
     "2" "a ping is echoed by one byte" => a_ping_is_echoed,
-    "2" "one connection may use both encodings and is answered in that of its login" => encodings_mix,
+    "2" "a connection may send both encodings and receives that of its login" => encodings_mix,
     "2" "a confirmation may have the JSON bit and more bytes" => confirmations_of_both_kinds,
-    "2" "bytes behind the end of a struct are ignored" => trailing_bytes,
-    "3" "an unknown command is answered 4104 with its number" => unknown_commands,
-    "3" "register, token and logout over the WebSocket are answered 4104 after the login" => commands_of_the_other_channel,
-    "3" "before the login a ping is taken and not answered, anything else closes" => before_the_login,
+    "2" "bytes after the end of a struct are ignored" => trailing_bytes,
+    "3" "an unknown command gets 4104 with its number" => unknown_commands,
+    "3" "register, token and logout on a logged-in WebSocket get 4104" => commands_of_the_other_channel,
+    "3" "before the login a ping is ignored and any other command closes" => before_the_login,
     "4" "unknown and mistyped fields are skipped" => unknown_fields,
     "6" "names in JSON match in any case, and null is unset" => json_names,
-    "6" "half a character, as JavaScript cuts texts, is read as U+FFFD" => half_characters,
-    "7" "broken JSON in a message is answered 4113" => broken_json,
-    "1" "the upgrade takes any origin, and /tim2 any method" => any_origin,
+    "6" "a lone UTF-16 surrogate is read as U+FFFD" => half_characters,
+    "7" "a message with malformed JSON gets 4113" => broken_json,
+    "1" "the upgrade accepts any origin, and /tim2 any method" => any_origin,
 );
 
 async fn the_root_is_taken(stage: &Stage) {
@@ -49,7 +49,7 @@ async fn another_path(stage: &Stage) {
     }
 }
 
-/// A message of ASCII characters alone, so that it can go as text.
+/// Returns a message frame of only ASCII bytes, which is valid as a WebSocket text message.
 fn of_ascii(to: &str) -> Bytes {
     let mut message = TimMessage::direct(to, operation::NORMAL);
     message.data_string = Some("plain words".to_owned());
@@ -76,7 +76,7 @@ async fn pings_of_the_websocket(stage: &Stage) {
 }
 
 async fn whole_messages(stage: &Stage) {
-    /// Final, and of the binary kind.
+    /// The FIN bit and the binary opcode.
     const WHOLE: u8 = 0x82;
     const LARGE: usize = 300_000;
     let (_alice, bob) = stage.friends().await;
@@ -137,7 +137,7 @@ async fn encodings_mix(stage: &Stage) {
         message.data_string = Some("either way".to_owned());
         let frame = client_frame(Command::Message, encoding, &message.encode_payload(encoding));
         alice.send(frame).await;
-        // Read by the encoding of the login.
+        // The echo has the encoding of the login.
         assert_eq!(alice.message().await.data_string.as_deref(), Some("either way"));
         assert_eq!(bob.message().await.data_string.as_deref(), Some("either way"));
     }
@@ -154,7 +154,7 @@ async fn confirmations_of_both_kinds(stage: &Stage) {
     }
     bob.ping().await;
     bob.leaves().await;
-    // Nothing is left to be delivered: both counted. Looking confirms nothing, so that what is left stays.
+    // No offline message remains if both confirmations counted. The check itself confirms nothing.
     super::stage::until("both confirmations count", || async {
         let mut bob = stage.connect(stage.far()).await;
         bob.login(&stage.name("bob"), "secret").await;
@@ -172,7 +172,7 @@ async fn trailing_bytes(stage: &Stage) {
     let mut payload = message.encode_payload(stage.encoding).to_vec();
     match stage.encoding {
         Encoding::Thrift => payload.extend_from_slice(&[0, 0, 0, 0x19, 0xff]),
-        // White space is all that may follow there.
+        // Only white space may follow in JSON.
         Encoding::Json => payload.extend_from_slice(b" \n"),
     }
     alice
@@ -222,7 +222,7 @@ async fn unknown_fields(stage: &Stage) {
         Encoding::Thrift => {
             let id = bob.id.as_bytes();
             let length = u8::try_from(id.len()).unwrap();
-            // msType, odType, toTid, dataString; field 11, a flag, as a string; field 30, which nobody knows.
+            // msType, odType, toTid and dataString; then the flag field 11 as a string, and the unknown field 30.
             let head = [0x13, 2, 0x13, 1, 0x5C, 0x18, length];
             let tail = b"\x00\x38\x02hi\x18\x01x\x08\x3C\x03new\x00";
             [&head[..], id, tail].concat()

@@ -8,23 +8,23 @@ use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage};
 
 statements!(
-    "10.1" "a kind or an operation that clients may not use is answered 4104" => reserved_numbers,
-    "10.1" "operations of applications are stored for who is away and are no history" => operations_of_applications,
-    "10.2" "the server fills in sender, time and number, and keeps the client's id" => filled_in,
-    "10.2" "what is for applications passes untouched" => passed_through,
-    "10.2" "a list of receivers and the mark of waiting are dropped" => what_clients_may_not_say,
-    "10.2" "a business notice of a client is answered 4104" => foreign_notices,
-    "10.3" "a stranger is answered 4105" => strangers,
-    "10.3" "an account that is none is answered 4106" => unknown_accounts,
-    "10.3" "a stream message to oneself is answered 4105" => oneself,
-    "10.3" "the end of a friendship counts at once" => the_end_of_a_friendship,
-    "10.5" "a message is taken back by its sender: an ack, and the message to both" => taken_back,
+    "10.1" "a reserved msType or odType gets 4104" => reserved_numbers,
+    "10.1" "application messages are delivered offline but are not in history" => operations_of_applications,
+    "10.2" "the server sets sender, time and mid, and keeps the client's ID" => filled_in,
+    "10.2" "application fields pass unchanged" => passed_through,
+    "10.2" "a client's toList and isOffline are dropped" => dropped_fields,
+    "10.2" "a business notice from a client gets 4104" => foreign_notices,
+    "10.3" "a message to a non-friend gets 4105" => non_friends,
+    "10.3" "a message to an unknown account gets 4106" => unknown_accounts,
+    "10.3" "a stream message to oneself gets 4105" => oneself,
+    "10.3" "the end of a friendship applies at once" => the_end_of_a_friendship,
+    "10.5" "a revocation gets an ack and reaches both accounts" => revoked,
     "10.5" "once the friendship has ended, only the author can erase a message" => erased_without_friendship,
-    "10.5" "taking back without a number, twice, or what another one said is refused" => not_taken_back,
-    "10.6" "a message is burnt by its receiver alone" => burnt,
-    "10.7" "a stream message reaches who is online, without echo, number or store" => stream_messages,
-    "10.7" "kind and operation 0 with bytes count as a stream message" => stream_messages_of_atim,
-    "10.8" "the system tells who is here and who comes later, and is in no history" => the_system,
+    "10.5" "a revocation without a mid, repeated, or of the peer's message is refused" => refused_revocations,
+    "10.6" "only the recipient can burn a message" => burnt,
+    "10.7" "a stream message reaches only online devices, and has no echo, mid or history" => stream_messages,
+    "10.7" "msType and odType 0 with binary data is a stream message" => stream_messages_of_atim,
+    "10.8" "system messages reach online and offline accounts, and are not in history" => the_system,
 );
 
 fn said(to: &str, text: &str) -> TimMessage {
@@ -37,7 +37,7 @@ fn said(to: &str, text: &str) -> TimMessage {
 async fn reserved_numbers(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let of_kinds = [(1, 1), (0, 1), (4, 1), (-1, 1)];
-    // 6 and 7 are what big data is inside of the reference.
+    // Upstream tim uses 6 and 7 internally for big data.
     let of_operations = [0, -5, 6, 7, 8, 20, 21, 30].map(|od_type| (2, od_type));
     for (ms_type, od_type) in of_kinds.into_iter().chain(of_operations) {
         let message = TimMessage {
@@ -131,7 +131,7 @@ async fn passed_through(stage: &Stage) {
     );
 }
 
-async fn what_clients_may_not_say(stage: &Stage) {
+async fn dropped_fields(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mut carol = stage.person(stage.near(), "carol").await;
     let message = TimMessage {
@@ -155,7 +155,7 @@ async fn foreign_notices(stage: &Stage) {
     assert_eq!(alice.is_refused(Command::Message, &notice).await, 4104);
 }
 
-async fn strangers(stage: &Stage) {
+async fn non_friends(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let bob = stage.person(stage.far(), "bob").await;
     for od_type in [operation::NORMAL, operation::STREAM] {
@@ -173,7 +173,7 @@ async fn strangers(stage: &Stage) {
 
 async fn unknown_accounts(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    // The first has no valid check byte; the second is the id of a name that nobody has.
+    // The first ID has an invalid check byte. The second is valid but unregistered.
     for nobody in ["UHuS8PoK2Mi", "9Du8P7srDKT"] {
         assert_eq!(
             alice.is_refused(Command::Message, &said(nobody, "hello?")).await,
@@ -216,7 +216,7 @@ fn erasing(od_type: i8, with: &str, mid: Option<i64>) -> TimMessage {
     }
 }
 
-/// The ack to who did it, and the message to both.
+/// Asserts the ack to `who`, and the erasure notice to both.
 async fn erased(who: &mut Person, other: &mut Person, command: Command, mid: i64) {
     let ack = who.ack(command).await;
     assert_eq!((ack.ok, ack.tim_type, ack.t), (true, command.tim_type(), Some(2)));
@@ -230,11 +230,11 @@ async fn erased(who: &mut Person, other: &mut Person, command: Command, mid: i64
     }
 }
 
-async fn taken_back(stage: &Stage) {
+async fn revoked(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let stays = alice.says(&bob.id, "well said").await;
     bob.message().await;
-    // What a message does is said by its operation, whichever command brings it.
+    // `odType` decides what a message does, whichever command carries it.
     for command in [Command::RevokeMessage, Command::Message] {
         let mid = alice.says(&bob.id, "a word too much").await;
         bob.message().await;
@@ -259,7 +259,7 @@ async fn erased_without_friendship(stage: &Stage) {
     assert_eq!(bob.history_with(&alice.id).await, [0; 0]);
 }
 
-async fn not_taken_back(stage: &Stage) {
+async fn refused_revocations(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mid = alice.says(&bob.id, "said").await;
     let revoke = |with: &str, mid| erasing(operation::REVOKE, with, mid);
@@ -343,7 +343,7 @@ async fn the_system(stage: &Stage) {
     bob.login(&stage.name("bob"), "secret").await;
     let waited = bob.offline().await;
     assert_eq!(waited.len(), 1);
-    // Some clients read the sender of whatever has waited.
+    // Some clients read the sender of every offline message.
     for (message, from) in [(&told, None), (&waited[0], Some(&*bob_id))] {
         assert_eq!(message.data_string.as_deref(), Some("maintenance at ten"));
         assert_eq!(

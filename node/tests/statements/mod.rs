@@ -1,4 +1,4 @@
-//! What the specification says, each statement with its check.
+//! The statements of the protocol specification, each with its check.
 
 mod accounts;
 mod delivery;
@@ -13,18 +13,17 @@ mod streams;
 use futures::future::LocalBoxFuture;
 use stage::Stage;
 
-/// One statement.
 #[derive(Clone, Copy)]
 pub struct Statement {
-    /// Section of the specification.
+    /// The section of the specification.
     pub section: &'static str,
-    /// What it says.
+    /// The statement, which is part of the test's name.
     pub says: &'static str,
-    /// Panics if it is not so.
+    /// Panics if the statement does not hold.
     pub check: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
 }
 
-/// Makes a list of statements out of sections, words and checks.
+/// Defines `STATEMENTS` from rows of section, statement and check function.
 macro_rules! statements {
     ($($section:literal $says:literal => $check:ident),+ $(,)?) => {
         pub(super) const STATEMENTS: &[super::Statement] = &[$(super::Statement {
@@ -36,7 +35,7 @@ macro_rules! statements {
 }
 use statements;
 
-/// All of them, in order of their sections.
+/// Returns all statements.
 pub fn all() -> impl Iterator<Item = Statement> {
     [
         frames::STATEMENTS,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use tim_wire::{Command, Tid, TimPresence};
 
 statements!(
-    "14" "a presence reaches those it names, who need not be friends" => named_ones,
-    "14" "a presence to nobody is answered 4106" => nobody_named,
-    "14" "who is not online misses a presence" => missed,
-    "14" "a presence to all reaches friends and nobody else" => all_friends,
-    "14" "the server tells friends when the last session has ended" => the_last_session,
+    "14" "a presence reaches its named recipients, who need not be friends" => named_ones,
+    "14" "a presence without a known recipient gets 4106" => nobody_named,
+    "14" "an offline account misses a presence" => missed,
+    "14" "a broadcast presence reaches only friends" => all_friends,
+    "14" "friends are notified when the last session ends" => the_last_session,
 );
 
 fn at_the_sea() -> TimPresence {
@@ -35,7 +35,7 @@ async fn named_ones(stage: &Stage) {
         to_list: Some(vec![bob.id.clone(), carol.id.clone()]),
         ..at_the_sea()
     };
-    // The command for all friends that names somebody is like the other one.
+    // A broadcast presence with named recipients behaves like a directed one.
     for command in [Command::Presence, Command::BroadcastPresence] {
         alice.send_struct(command, &to_one).await;
         alice.send_struct(command, &to_both).await;
@@ -82,7 +82,7 @@ async fn missed(stage: &Stage) {
         ..at_the_sea()
     };
     alice.send_struct(Command::Presence, &presence).await;
-    // Both were looked for before she was told.
+    // The node looked up both recipients before it sent to Carol.
     carol.presence().await;
     let mut bob = stage.online(stage.far(), "bob", bob).await;
     presence.status = Some("back".to_owned());
@@ -102,7 +102,7 @@ async fn all_friends(stage: &Stage) {
 }
 
 async fn the_last_session(stage: &Stage) {
-    /// Longer than a session may take to come back.
+    /// Longer than an account may be absent before it is reported offline.
     const ABSENT: Duration = Duration::from_secs(6);
     let (alice, mut bob) = stage.friends().await;
     let id = alice.id.clone();

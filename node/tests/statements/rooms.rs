@@ -1,4 +1,4 @@
-//! Sections 10.4, 10.5, 11.2, 12 and 13 as far as they are about rooms.
+//! The parts of sections 10.4, 10.5, 11.2, 12 and 13 that concern rooms.
 
 use super::stage::{Person, ROOM_HISTORY, Stage, numbers, refusal};
 use super::statements;
@@ -7,34 +7,34 @@ use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
 
 statements!(
-    "10.1" "in rooms a burn, a notice or a reserved operation is answered 4104" => operations_in_rooms,
-    "10.4" "a room message reaches every member, the sender included, with a confirmation wanted" => to_every_member,
-    "10.4" "who is no member is answered 4105" => no_member,
-    "10.4" "who was away gets what was said, in order" => away_from_a_room,
-    "10.5" "a room message is taken back by its sender: an ack, and the message to all" => taken_back,
-    "10.7" "a stream message into a room reaches members who are online" => streamed,
+    "10.1" "in rooms a burn, a notice or a reserved operation gets 4104" => operations_in_rooms,
+    "10.4" "a room message reaches every member, including the sender, and needs a confirmation" => to_every_member,
+    "10.4" "a non-member's message gets 4105" => no_member,
+    "10.4" "an offline member gets the room's messages in order" => offline_member,
+    "10.5" "a revocation in a room gets an ack and reaches all members" => revoked,
+    "10.7" "a stream message to a room reaches its online members" => streamed,
     "10.3" "a private message within a room needs both to be members" => private_within,
-    "9" "notices of rooms want a confirmation" => confirmed_notices,
-    "11.2" "history of a room is for its members, by number and by time" => history,
-    "12.2" "rooms of an account are listed, and nothing comes when there are none" => own_rooms,
-    "12.3" "members are listed for members" => members,
-    "12.8" "a new room is answered by its id, and needs topic and type" => new_room,
+    "9" "room notices need a confirmation" => confirmed_notices,
+    "11.2" "members read a room's history by mid and by time" => history,
+    "12.2" "an account's rooms are listed, and an empty list gets no response" => own_rooms,
+    "12.3" "only members can list the members" => members,
+    "12.8" "creating a room needs topic and type, and returns its ID" => new_room,
     "12.9" "an open room is joined at once" => joining_an_open_room,
-    "12.9" "a private room is asked: founder and managers are told, and one of them lets in" => applying,
-    "12.9" "members are answered 4101, the banned 4110, an unknown room is refused" => not_joining,
-    "12" "notices of rooms wait for who is away" => notices_wait,
-    "12.11" "an application is refused and told; without one it is 4109, for a member 4103" => refusing,
-    "12.12" "who did not ask is pulled in and told; whoever may not is answered" => pulling,
-    "12.12" "into a cancelled room nobody is pulled: 4108" => pulling_into_a_cancelled_room,
-    "12.13" "who is put out and comes back is no manager any more" => a_lost_role,
-    "12.13" "a member is put out by founder and managers, and is told" => kicking,
-    "12.14" "who blocks a room leaves it and cannot be pulled in" => blocking,
-    "12.15" "who is banned leaves unheard and cannot come back" => banning,
-    "12.16" "a member leaves, the founder does not" => leaving,
-    "12.17" "a room is cancelled by its founder when nobody else is in it" => cancelling,
+    "12.9" "an application to a private room reaches its leaders, and one of them accepts it" => applying,
+    "12.9" "joining gets 4101 for a member, 4110 if banned, and 4104 for an unknown room" => not_joining,
+    "12" "room notices are delivered offline" => notices_wait,
+    "12.11" "a rejected applicant is notified; rejecting gets 4109 without an application and 4103 for a member" => refusing,
+    "12.12" "an added account is notified, and adding needs permission" => pulling,
+    "12.12" "adding to a cancelled room gets 4108" => pulling_into_a_cancelled_room,
+    "12.13" "a removed manager returns as an ordinary member" => a_lost_role,
+    "12.13" "leaders remove a member, who is notified" => kicking,
+    "12.14" "blocking a room leaves it and prevents being added" => blocking,
+    "12.15" "a banned member is removed silently and cannot return" => banning,
+    "12.16" "a member can leave, but the founder cannot" => leaving,
+    "12.17" "the founder can cancel a room that has no other members" => cancelling,
     "12.19" "blocked rooms and banned members are listed" => lists_of_blocks,
-    "13.5" "data of a private room are given to its members" => room_data,
-    "13.7" "data of a room are changed by founder and managers, managers by the founder alone" => changing_room_data,
+    "13.5" "only members see a private room's details" => room_data,
+    "13.7" "leaders change a room's details, and only the founder its managers" => changing_room_data,
 );
 
 const PRIVATE: i64 = 1;
@@ -69,7 +69,7 @@ async fn asks(person: &mut Person, rtype: i32, room: &str, account: Option<&str>
         .await;
 }
 
-/// Asks, and it is done.
+/// Sends a room request that must succeed.
 async fn done(person: &mut Person, rtype: i32, room: &str, account: Option<&str>) {
     asks(person, rtype, room, account).await;
     let ack = person.ack(Command::Business).await;
@@ -77,7 +77,7 @@ async fn done(person: &mut Person, rtype: i32, room: &str, account: Option<&str>
     assert_eq!((ack.n.as_deref(), ack.n2.as_deref()), (Some(room), account));
 }
 
-/// Asks, and is refused: the first answer names operation and room.
+/// Sends a room request that must fail, and returns the error code. The first ack names the operation and the room.
 async fn refused(person: &mut Person, rtype: i32, room: &str, account: Option<&str>) -> i32 {
     asks(person, rtype, room, account).await;
     let ack = person.ack(Command::Business).await;
@@ -85,7 +85,7 @@ async fn refused(person: &mut Person, rtype: i32, room: &str, account: Option<&s
     if ack.t.is_some() {
         assert_eq!((ack.t, ack.n.as_deref()), (Some(i64::from(rtype)), Some(room)));
     }
-    // A second, bare one may follow; a ping is behind both.
+    // A second ack without those fields may follow. The ping's response comes after both.
     person.ping().await;
     while let Some(second) = person.waiting_ack(Command::Business) {
         assert_eq!(refusal(&second), code);
@@ -93,7 +93,7 @@ async fn refused(person: &mut Person, rtype: i32, room: &str, account: Option<&s
     code
 }
 
-/// A room of Alice with Bob in it, who is on the other node.
+/// Creates a room with Alice as its founder and Bob, on the far node, as a member.
 async fn room_of_two(stage: &Stage, kind: i64) -> (Person, Person, String) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let mut bob = stage.person(stage.far(), "bob").await;
@@ -124,7 +124,7 @@ async fn says(person: &mut Person, room: &str, text: &str) -> i64 {
 
 async fn operations_in_rooms(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
-    // So atim sends streams.
+    // atim sends transient messages like this.
     let stream = TimMessage {
         data_binary: Some(bytes::Bytes::from_static(b"frame")),
         ..said(&room, 0, "")
@@ -190,7 +190,7 @@ async fn no_member(stage: &Stage) {
     );
 }
 
-async fn away_from_a_room(stage: &Stage) {
+async fn offline_member(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     bob.ping().await;
     bob.leaves().await;
@@ -210,7 +210,7 @@ async fn away_from_a_room(stage: &Stage) {
     assert_eq!(waited, mids);
 }
 
-async fn taken_back(stage: &Stage) {
+async fn revoked(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     let mid = says(&mut alice, &room, "a word too much").await;
     assert_eq!(bob.message().await.mid, Some(mid));
@@ -289,7 +289,7 @@ async fn private_within(stage: &Stage) {
     );
     assert_eq!(delivered.room_tid.unwrap().node, room);
     assert_eq!(alice.is_refused(Command::Message, &to(&carol)).await, 4105);
-    // Whoever has sent one may have left the room when it is burnt.
+    // A private message can be burnt after its sender has left the room.
     bob.send_struct(Command::Message, &to(&alice.id)).await;
     let from_bob = loop {
         let message = alice.message().await;
@@ -373,7 +373,7 @@ async fn new_room(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let (one, other) = (create(&mut alice, OPEN).await, create(&mut alice, PRIVATE).await);
     assert_ne!(one, other);
-    // Every kind but 1 is an open room.
+    // Every type but 1 creates an open room.
     for kind in [0, 7] {
         let room = create(&mut alice, kind).await;
         assert_eq!(
@@ -427,7 +427,7 @@ async fn applying(stage: &Stage) {
     let passed = carol.notice(business::PASS_ROOM).await;
     assert_eq!(passed.room_tid.unwrap().node, room);
     says(&mut carol, &room, "thank you").await;
-    // Everything of a room comes in its order, so this shows that a member is told nothing of an application.
+    // A room's entries arrive in order, so this shows that an ordinary member gets no notice of an application.
     assert_eq!(dave.message().await.data_string.as_deref(), Some("thank you"));
 }
 
@@ -514,7 +514,7 @@ async fn pulling(stage: &Stage) {
     done(&mut alice, business::PULL_ROOM, &room, Some(&carol_id)).await;
     let notice = carol.notice(business::PULL_ROOM).await;
     assert_eq!(notice.from_node(), Some(&*alice_id));
-    // Into an open room anybody may pull.
+    // Any member can add accounts to an open room.
     let open = create(&mut bob, OPEN).await;
     done(&mut bob, business::PULL_ROOM, &open, Some(&carol_id)).await;
     done(&mut carol, business::PULL_ROOM, &open, Some(&alice_id)).await;
@@ -621,7 +621,7 @@ async fn banning(stage: &Stage) {
     assert_eq!(refused(&mut bob, business::ADD_ROOM, &room, None).await, 4110);
     says(&mut alice, &room, "without him").await;
     bob.has_nothing_of(Command::Message).await;
-    // What came late would wait now.
+    // A late delivery would be among the offline messages.
     bob.leaves().await;
     let mut bob = stage.connect(stage.near()).await;
     bob.login(&stage.name("bob"), "secret").await;

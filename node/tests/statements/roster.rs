@@ -8,20 +8,20 @@ use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, TimNodes, TimReq, TimUserBean, WireStruct};
 
 statements!(
-    "12" "a request of no or an unknown type is answered 4104" => unknown_requests,
-    "12.1" "the roster lists friends, and nothing comes when there are none" => the_roster,
-    "12.4" "the first request is told to the other, the second makes both friends, and both are told" => becoming_friends,
-    "12.4" "a request to a friend is answered 4117 and told once more" => friends_already,
-    "12.4" "who is blocked is answered 4110, nobody 4106, oneself 4105, without words 4104" => refused_requests,
-    "12.6" "removing ends it on both sides and is told" => removing,
-    "12.6" "removing who has blocked one leaves the block" => removing_who_has_blocked,
-    "12.7" "blocking a friend ends the friendship unheard, blocking a stranger is told" => blocking,
-    "12" "notices wait for who is away" => notices_wait,
-    "12.18" "the blocked are listed" => the_blocked,
-    "12.21" "a password is changed by who knows the old one" => passwords,
-    "13.4" "profiles of existing accounts are given to anybody" => profiles,
+    "12" "a request with a missing or unknown type gets 4104" => unknown_requests,
+    "12.1" "the roster lists friends, and an empty one gets no response" => the_roster,
+    "12.4" "a friend request is delivered, and the reverse request makes both friends" => becoming_friends,
+    "12.4" "a request to a friend gets 4117 and repeats the notice" => friends_already,
+    "12.4" "a friend request gets 4110 if blocked, 4106 if unknown, 4105 to oneself, 4104 without text" => refused_requests,
+    "12.6" "removing a friend ends the friendship on both sides, with a notice" => removing,
+    "12.6" "removing a blocker leaves its block in place" => removing_a_blocker,
+    "12.7" "blocking a friend ends the friendship silently, and a blocked non-friend is notified" => blocking,
+    "12" "roster notices are delivered offline" => notices_wait,
+    "12.18" "blocked accounts are listed" => the_blocked,
+    "12.21" "changing a password needs the old one" => passwords,
+    "13.4" "any account can read the profiles of existing accounts" => profiles,
     "13.6" "a profile is changed field by field, by its owner" => changing_profiles,
-    "13" "an empty list, two profiles or an unknown type is answered 4104" => empty_lists,
+    "13" "an empty list, two profiles or an unknown type gets 4104" => empty_lists,
 );
 
 async fn nodes(person: &mut Person) -> TimNodes {
@@ -86,7 +86,7 @@ async fn becoming_friends(stage: &Stage) {
     bob.add_friend(&alice.id).await;
     let friend = alice.notice(business::FRIEND).await;
     assert_eq!(friend.from_node(), Some(&*bob.id));
-    // The generation of 2.0 shows a new friend by this notice alone, and finds the other side in it.
+    // tim 2.0 clients learn of a new friend only from this notice, and read the other account from it.
     let (own, sync_id) = bob.unconfirmed_message().await;
     assert_eq!((own.bn_type, sync_id), (Some(business::FRIEND), None));
     assert_eq!(
@@ -144,7 +144,7 @@ async fn removing(stage: &Stage) {
     );
 }
 
-async fn removing_who_has_blocked(stage: &Stage) {
+async fn removing_a_blocker(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     bob.asks(business::BLOCK_ROSTER, &alice.id).await;
     assert!(bob.ack(Command::Business).await.ok);
@@ -285,7 +285,7 @@ async fn changing_profiles(stage: &Stage) {
         area: text("there"),
         ..TimUserBean::default()
     };
-    // The key says nothing: everybody has one profile.
+    // The key is ignored: a client can change only its own profile.
     for profile in [change("", first), change(&bob.id, second)] {
         alice.send_struct(Command::Nodes, &profile).await;
         let ack = alice.ack(Command::Nodes).await;

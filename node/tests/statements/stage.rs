@@ -1,4 +1,4 @@
-//! Clusters to act on, and people who act.
+//! The clusters that statements run on, and the accounts of one statement.
 
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
@@ -12,19 +12,19 @@ use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimPresence, TimReq, WireStruct};
 use tokio::sync::OnceCell;
 
-/// Both encodings and what they are called.
+/// Both encodings, with their names in test titles.
 pub const ENCODINGS: [(Encoding, &str); 2] = [(Encoding::Thrift, "thrift"), (Encoding::Json, "json")];
 
-/// Classes of devices that have one cursor together; no test uses them for anything else.
+/// Device classes that share a cursor. No statement uses them for anything else.
 pub const SHARED_CLASSES: [i8; 2] = [41, 42];
 
-/// Sessions that an account may have, of one class of devices or of several.
+/// The session limit per account and per device class.
 pub const DEVICES_MAX: usize = 10;
 
-/// After so many seconds without a push a virtual room is removed: far more than there is between two pushes of a test.
+/// A virtual room is removed after this many seconds without a push. Statements push far more often.
 const ROOM_IDLE_SECONDS: u32 = 10;
 
-/// A kind of cluster; it is started when the first test needs it.
+/// A cluster configuration. The cluster starts when the first test needs it.
 pub struct Deployment {
     pub title: &'static str,
     server: Option<Kind>,
@@ -32,16 +32,17 @@ pub struct Deployment {
     running: OnceCell<Arc<Running>>,
 }
 
-/// A cluster and what its data are in. Ends in this order.
+/// A running cluster and its database server, which are dropped in this order.
 pub struct Running {
     administered: Administered,
-    /// A virtual room as old as the cluster, into which nobody pushes.
+    /// A virtual room that was created at the start and gets no pushes.
     idle_room: String,
     _server: Option<Server>,
 }
 
 impl Deployment {
-    /// One node and three, on every engine; three on SQLite with Redis as the presence store; and one in a network.
+    /// Returns one node and three on every engine, three on SQLite with Redis as the presence store, and one federated
+    /// node.
     pub fn all() -> impl Iterator<Item = Self> {
         let kinds = [
             ("sqlite-1", None, 1),
@@ -66,7 +67,7 @@ impl Deployment {
         self.server.is_some()
     }
 
-    /// The cluster, once it serves.
+    /// Returns the cluster, and starts it if necessary.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {
             let mut cluster = TestCluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
@@ -77,7 +78,8 @@ impl Deployment {
             } else if self.title.starts_with("federated") {
                 cluster = cluster.federated();
             }
-            // The grace: a busy machine must not have the nodes push what a test is about to ask for.
+            // The long offline grace keeps nodes on a busy machine from pushing messages that a test is about to
+            // request.
             let sessions = format!(
                 "[limits]\nregistrations_per_address_per_minute = 0\n\
                  [sessions]\nper_account_max = {DEVICES_MAX}\nper_device_class_max = {DEVICES_MAX}\n\
@@ -106,7 +108,7 @@ impl Deployment {
 }
 
 impl Drop for Running {
-    /// Whatever clients did wrong is no news to whoever runs the cluster.
+    /// Asserts that no client error was logged above INFO.
     fn drop(&mut self) {
         if std::thread::panicking() {
             return;
@@ -120,7 +122,7 @@ impl Drop for Running {
     }
 }
 
-/// Where one statement is checked.
+/// The context of one statement: a shared cluster, an encoding, and a unique suffix for account names.
 pub struct Stage {
     running: Arc<Running>,
     pub encoding: Encoding,
@@ -137,55 +139,56 @@ impl Stage {
         }
     }
 
-    /// Client port of the node of who acts.
+    /// Returns the client port for the account that acts.
     pub fn near(&self) -> u16 {
         self.running.administered.cluster.nodes[0].client_port
     }
 
-    /// Client port of the node of who is acted upon; another one, if there is one.
+    /// Returns the client port for the other account. It belongs to another node if the cluster has several.
     pub fn far(&self) -> u16 {
         let nodes = &self.running.administered.cluster.nodes;
         nodes[nodes.len() - 1].client_port
     }
 
-    /// A virtual room into which nobody has pushed since the cluster serves: no test has to wait for the whole time.
+    /// Returns a virtual room without a push since the cluster started, so that no test waits for the whole idle
+    /// timeout.
     pub fn idle_room(&self) -> &str {
         &self.running.idle_room
     }
 
-    /// An administrator's call at the near node.
+    /// Makes an admin API call on the near node, which must succeed.
     pub async fn administer(&self, method: &str, path: &str, body: Value) {
         let it = &self.running.administered;
         let (code, answer) = it.call(0, &it.operate, (method, path), body).await;
         assert!((200..300).contains(&code), "{method} {path}: {code} {answer}");
     }
 
-    /// The system says something to an account.
+    /// Sends a system message to an account.
     pub async fn system_says(&self, account: &str, text: &str) {
         let message = json!({"accounts": [account], "text": text});
         self.administer("POST", "/system-messages", message).await;
     }
 
-    /// The name under which somebody is known here and nowhere else.
+    /// Returns a login name that no other test uses.
     pub fn name(&self, who: &str) -> String {
         format!("{who}-{}", self.number)
     }
 
-    /// An account; its id.
+    /// Registers an account, and returns its ID.
     pub async fn register(&self, who: &str) -> String {
         let auth = raw::auth(&self.name(who), "secret");
         let ack = raw::post(self.near(), Command::Register, self.encoding, &auth).await;
         ack.n.unwrap()
     }
 
-    /// A connection without a login.
+    /// Connects without logging in.
     pub async fn connect(&self, port: u16) -> Raw {
         let mut raw = Raw::connect(port).await;
         raw.encoding = self.encoding;
         raw
     }
 
-    /// A session of somebody who is registered, who has asked for what waited.
+    /// Logs a registered account in, and fetches its offline messages.
     pub async fn login(&self, port: u16, who: &str) -> Raw {
         let mut raw = self.connect(port).await;
         raw.login(&self.name(who), "secret").await;
@@ -193,7 +196,7 @@ impl Stage {
         raw
     }
 
-    /// A session of a class of devices, and the texts that have waited for it.
+    /// Logs in with a device class, and returns the session and the texts of its offline messages.
     pub async fn device(&self, port: u16, who: &str, class: i8) -> (Raw, Vec<String>) {
         let mut raw = self.connect(port).await;
         let auth = TimAuth {
@@ -207,19 +210,19 @@ impl Stage {
         (raw, texts.collect())
     }
 
-    /// Somebody new, online on a node.
+    /// Registers an account and logs it in.
     pub async fn person(&self, port: u16, who: &str) -> Person {
         let id = self.register(who).await;
         self.online(port, who, id).await
     }
 
-    /// Somebody who is registered under an id, online on a node.
+    /// Logs in to the registered account `id`.
     pub async fn online(&self, port: u16, who: &str, id: String) -> Person {
         let raw = self.login(port, who).await;
         Person { id, raw }
     }
 
-    /// Alice on the near node, Bob on the far one; friends, and nothing on its way to them.
+    /// Returns Alice on the near node and Bob on the far one. They are friends, and have no undelivered messages.
     pub async fn friends(&self) -> (Person, Person) {
         let mut alice = self.person(self.near(), "alice").await;
         let mut bob = self.person(self.far(), "bob").await;
@@ -229,7 +232,7 @@ impl Stage {
         (alice, bob)
     }
 
-    /// Another session in place of one, once it is durable that what it was given has been confirmed: until then it may come again.
+    /// Replaces a session once its confirmations are durable. Until then, its messages may be delivered again.
     async fn settled(&self, port: u16, who: &str, before: Raw) -> Raw {
         before.close().await;
         loop {
@@ -264,7 +267,7 @@ impl DerefMut for Person {
 }
 
 impl Person {
-    /// Asks, and is asked.
+    /// Makes two accounts friends.
     pub async fn befriend(&mut self, other: &mut Self) {
         self.add_friend(&other.id).await;
         other.notice(4).await;
@@ -275,7 +278,7 @@ impl Person {
         other.ping().await;
     }
 
-    /// Says something and waits for the echo; its number in the conversation.
+    /// Sends a text, waits for its echo, and returns its `mid`.
     pub async fn says(&mut self, to: &str, text: &str) -> i64 {
         self.say(to, text).await;
         let echo = self.message().await;
@@ -283,24 +286,24 @@ impl Person {
         echo.mid.unwrap()
     }
 
-    /// The numbers of the newest messages in the history with another account.
+    /// Returns the `mid`s of the newest messages with another account.
     pub async fn history_with(&mut self, other: &str) -> Vec<i64> {
         numbers(&self.pull(&history(DIRECT_HISTORY, other, 0, 50)).await)
     }
 
-    /// The next presence.
+    /// Returns the next presence.
     pub async fn presence(&mut self) -> TimPresence {
         let frame = self.frame(Command::Presence).await;
         assert_eq!(frame.sync_id, None);
         TimPresence::decode_payload(&frame.payload, self.encoding).unwrap()
     }
 
-    /// Goes, once all that was confirmed is durable.
+    /// Closes the connection.
     pub async fn leaves(self) {
         self.raw.close().await;
     }
 
-    /// Asks for something about a roster.
+    /// Sends command 41. An empty `node` is left out.
     pub async fn asks(&mut self, rtype: i32, node: &str) {
         let request = TimReq {
             rtype: Some(rtype),
@@ -310,13 +313,13 @@ impl Person {
         self.send_struct(Command::Business, &request).await;
     }
 
-    /// Sends a struct and gives the code of its refusal.
+    /// Sends a request that must fail, and returns the error code.
     pub async fn is_refused(&mut self, command: Command, payload: &impl WireStruct) -> i32 {
         self.send_struct(command, payload).await;
         refusal(&self.ack(command).await)
     }
 
-    /// Nothing of a command has come before the answer to a ping.
+    /// Asserts that no frame of a command arrives before the response to a ping.
     pub async fn has_nothing_of(&mut self, command: Command) {
         let frame = empty_client_frame(Command::Ping, self.encoding);
         self.send(frame).await;
@@ -333,7 +336,7 @@ pub const DIRECT_HISTORY: i32 = 1;
 /// `TimReq.rtype` of the history of a room.
 pub const ROOM_HISTORY: i32 = 2;
 
-/// Asks for so many messages from a number on backwards; 0 is the newest.
+/// Returns a request for `count` messages, backwards from the `mid` `number`, or with 0 from the newest.
 pub fn history(rtype: i32, of: &str, number: i64, count: i64) -> TimReq {
     TimReq {
         rtype: Some(rtype),
@@ -348,8 +351,8 @@ pub fn numbers(messages: &[TimMessage]) -> Vec<i64> {
     messages.iter().filter_map(|message| message.mid).collect()
 }
 
-/// The code of a refusal, which has a text as well. That of wrong parameters begins with a code that `tim explain` knows, and names the
-/// field where it is one.
+/// Returns the code of an error, which must have a text. The text of error 4104 must begin with a code for `tim
+/// explain`, and name the invalid field if there is one.
 pub fn refusal(ack: &TimAck) -> i32 {
     const PARAMETERS: i32 = 4104;
     assert!(!ack.ok, "{ack:?}");
@@ -363,7 +366,7 @@ pub fn refusal(ack: &TimAck) -> i32 {
     code
 }
 
-/// Looks again until it is so.
+/// Polls until a condition holds.
 pub async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + PATIENCE;
     while !is_so().await {

@@ -8,25 +8,25 @@ use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimAck, TimReq, WireStruct};
 
 statements!(
-    "15" "big data reaches a friend, with its length or without" => big_data,
+    "15" "big data reaches a friend, with or without a length prefix" => big_data,
     "15" "big data may come in pieces" => pieces,
-    "15" "big data for a friend who is away is lost without a word" => big_data_for_nobody,
-    "15" "a text may have a zero behind its target, as timjs sends it" => texts_of_timjs,
-    "15" "a frame longer than it says is answered 4114" => too_long,
-    "15" "where the last piece is too long it is answered 4114 and read as a frame of its own" => overshooting,
-    "15" "a frame whose target has no end is answered 4114" => no_target,
-    "15" "fewer than six bytes say nothing" => too_short,
-    "15" "big data to a stranger is answered 4105, to nobody 4106" => strangers,
-    "16" "rooms are made, subscribed, pushed into and removed" => a_room,
-    "16" "both forms of push reach both forms of subscription" => forms,
-    "16" "who may not push is answered 4105 with the room" => foreign_pushes,
-    "16" "who is not the owner is told that a room is removed, and it stays" => foreign_removals,
-    "16" "a form of subscription that is none is answered 5101" => unknown_forms,
-    "16" "the right to push is granted and withdrawn" => rights,
-    "16" "who is no longer subscribed gets nothing" => unsubscribed,
+    "15" "big data for an offline friend is dropped silently" => big_data_for_an_offline_friend,
+    "15" "big text may have a zero after its target, as timjs sends it" => texts_of_timjs,
+    "15" "a frame longer than its length prefix gets 4114" => too_long,
+    "15" "an overlong last piece gets 4114 and is read as a frame of its own" => overshooting,
+    "15" "a frame with an unterminated target gets 4114" => no_target,
+    "15" "a frame of fewer than six bytes is ignored" => too_short,
+    "15" "big data gets 4105 for a non-friend and 4106 for an unknown account" => non_friends,
+    "16" "virtual rooms are created, subscribed to, pushed to and removed" => a_room,
+    "16" "both push forms reach both subscription forms" => forms,
+    "16" "a push without permission gets 4105 with the room" => foreign_pushes,
+    "16" "a removal by a non-owner is acknowledged and has no effect" => foreign_removals,
+    "16" "an unknown subscription form gets 5101" => unknown_forms,
+    "16" "the permission to push is granted and withdrawn" => push_permission,
+    "16" "unsubscribing stops the frames of that room only" => unsubscribed,
     "16" "a subscription ends with its connection" => ended_connections,
-    "16" "a room into which nobody pushes is removed" => idle_rooms,
-    "16" "a request without its fields is answered 4104" => missing_fields,
+    "16" "an idle virtual room is removed" => idle_rooms,
+    "16" "a request with missing fields gets 4104" => missing_fields,
 );
 
 async fn big_data(stage: &Stage) {
@@ -53,7 +53,7 @@ async fn pieces(stage: &Stage) {
     alice.ping().await;
 }
 
-async fn big_data_for_nobody(stage: &Stage) {
+async fn big_data_for_an_offline_friend(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
     bob.leaves().await;
@@ -133,11 +133,11 @@ async fn too_short(stage: &Stage) {
             alice.send(frame.into()).await;
         }
     }
-    // Nor does what comes next belong to any of them.
+    // The next frame is not taken as a continuation of any of them.
     alice.has_nothing_of(Command::Ack).await;
 }
 
-async fn strangers(stage: &Stage) {
+async fn non_friends(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let bob = stage.register("bob").await;
     for (to, code) in [(bob.as_str(), 4105), ("9Du8P7srDKT", 4106)] {
@@ -224,7 +224,7 @@ async fn unknown_forms(stage: &Stage) {
     }
 }
 
-async fn rights(stage: &Stage) {
+async fn push_permission(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let mut bob = stage.person(stage.far(), "bob").await;
     let room = alice.create_room().await;
@@ -265,7 +265,7 @@ async fn ended_connections(stage: &Stage) {
     bob.leaves().await;
     let mut bob = stage.online(stage.far(), "bob", id).await;
     alice.push(&room, b"unheard").await;
-    // Whoever is subscribed on a node is given a frame together.
+    // All subscribers on one node get a frame at the same time.
     for body in [&b"heard"[..], b"unheard"] {
         assert_eq!(carol.stream().await.body, body);
     }

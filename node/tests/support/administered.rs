@@ -1,4 +1,4 @@
-//! A cluster with administrators: a token of each role, and a console user.
+//! A cluster with admin credentials: a token of each role, and a console user.
 
 use super::raw::DOMAIN;
 use super::{TestCluster, http};
@@ -17,7 +17,7 @@ pub struct Administered {
     pub admin: String,
 }
 
-/// What the command prints: the token, and the lines for the file.
+/// Runs `tim-node admin-token`, and returns the token and its lines for the tokens file.
 pub fn make_token(name: &str, role: &str) -> (String, String) {
     let output = Process::new(env!("CARGO_BIN_EXE_tim-node"))
         .args(["admin-token", name, "--role", role])
@@ -47,19 +47,19 @@ impl Administered {
         Self::start_on(TestCluster::prepare(nodes, &["d0", "d1"]), more).await
     }
 
-    /// The same where no node is killed or stopped, see [`TestCluster::steady`].
+    /// As [`Self::start`], for tests that kill or pause no node. See [`TestCluster::steady`].
     pub async fn start_steady(nodes: usize, more: &str) -> Self {
         Self::start_on(TestCluster::prepare(nodes, &["d0", "d1"]).steady(), more).await
     }
 
-    /// The same with the server API of tim 2.1, by the lines of its section.
+    /// As [`Self::start`], with the server API of tim 2.1. `server_api` holds the lines of its section.
     pub async fn start_with_server_api(nodes: usize, more: &str, server_api: &str) -> Self {
         let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
         server_api.clone_into(&mut cluster.server_api);
         Self::start_on(cluster, more).await
     }
 
-    /// A cluster that is prepared, with administrators.
+    /// Adds the credentials to a prepared cluster, and starts it. `more` continues the section `[admin]`.
     pub async fn start_on(mut cluster: TestCluster, more: &str) -> Self {
         let made: Vec<_> = ["read", "operate", "admin"]
             .map(|role| make_token(role, role))
@@ -78,7 +78,7 @@ impl Administered {
         }
     }
 
-    /// A call with a token.
+    /// Calls the admin API with a token, and returns the status and the body. A null body is not sent.
     pub async fn call(&self, node: usize, token: &str, what: (&str, &str), body: Value) -> (u16, Value) {
         let body = if body.is_null() {
             String::new()
@@ -103,13 +103,13 @@ impl Administered {
         (code, serde_json::from_slice(&body).unwrap_or_default())
     }
 
-    /// A call of the API of 2.0 by the console user.
+    /// Calls the tim 2.0 admin API as the console user.
     pub async fn post(&self, path: &str, kind: &str, body: &str) -> (u16, Value) {
         self.post_with(path, &[("Content-Type", kind)], body.as_bytes())
             .await
     }
 
-    /// The same with headers of its own.
+    /// As [`Self::post`], with further headers.
     pub async fn post_with(&self, path: &str, more: &[(&str, &str)], body: &[u8]) -> (u16, Value) {
         let mut headers = vec![("username", "console"), ("password", "let me in")];
         headers.extend(more);
@@ -131,7 +131,7 @@ impl Administered {
         tokio::time::timeout(super::PATIENCE, online).await.unwrap();
     }
 
-    /// Registers over the API; the id.
+    /// Registers an account through the admin API, and returns its ID.
     pub async fn register(&self, name: &str) -> String {
         let body = json!({"name": name, "password": "secret", "domain": DOMAIN});
         let (code, made) = self.call(0, &self.admin, ("POST", "/accounts"), body).await;

@@ -15,7 +15,7 @@ pub fn base64_key(byte: u8) -> String {
     base64::engine::general_purpose::STANDARD.encode([byte; 32])
 }
 
-/// A key ring with one key.
+/// Writes a key ring with one key.
 pub fn write_keyring(path: &Path, byte: u8) {
     let text = format!(
         "primary = \"k{byte}\"\n[[key]]\nid = \"k{byte}\"\nsecret = \"{}\"\n",
@@ -32,27 +32,27 @@ impl Authority {
         Self { issuer }
     }
 
-    /// Writes what a node needs into the folder of all nodes.
+    /// Writes a node's certificate and key, and the CA certificate, into the nodes' shared directory.
     pub fn write_node(&self, directory: &Path, cluster: &str, name: &str) {
         self.write(directory, name, &format!("tim://{cluster}/node/{name}"), false);
     }
 
-    /// As [`Authority::write_node`], with a certificate that ended long ago.
+    /// As [`Authority::write_node`], with an expired certificate.
     pub fn write_expired_node(&self, directory: &Path, cluster: &str, name: &str) {
         self.write(directory, name, &format!("tim://{cluster}/node/{name}"), true);
     }
 
-    /// The operator's.
+    /// Writes the operator's certificate and key.
     pub fn write_operator(&self, directory: &Path, cluster: &str) {
         self.write(directory, "operator", &format!("tim://{cluster}/operator"), false);
     }
 
-    /// Its own certificate: who has that believes the others.
+    /// Returns the CA certificate.
     pub fn pem(&self) -> String {
         self.issuer.pem()
     }
 
-    /// Writes `tls.crt` and `tls.key` for a name, as a public authority issues them.
+    /// Writes `tls.crt` and `tls.key` for a host name, as a public CA issues them.
     pub fn write_server(&self, directory: &Path, name: &str, expired: bool) {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];

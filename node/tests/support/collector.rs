@@ -1,4 +1,4 @@
-//! A collector that keeps the spans it is sent.
+//! An OTLP collector that records spans.
 
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tonic::{Request, Response, Status};
 
-/// What a test looks at.
+/// The fields of a span that tests check.
 #[derive(Debug, Clone)]
 pub struct Span {
     pub trace: Vec<u8>,
@@ -75,7 +75,7 @@ fn texts(attributes: Vec<opentelemetry_proto::tonic::common::v1::KeyValue>) -> B
 }
 
 impl Collector {
-    /// Listens on a free port; the address for `OTEL_EXPORTER_OTLP_ENDPOINT`.
+    /// Listens on a free port. Also returns the value for `OTEL_EXPORTER_OTLP_ENDPOINT`.
     pub async fn start() -> (Self, String) {
         let collector = Self::default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -87,7 +87,7 @@ impl Collector {
         (collector, address)
     }
 
-    /// Everything so far.
+    /// Returns all spans received so far.
     pub fn spans(&self) -> Vec<Span> {
         self.spans.lock().unwrap().clone()
     }

@@ -1,4 +1,4 @@
-//! The databases of a cluster, past its nodes: what is there, and what a node that reaches no other has written.
+//! Direct access to a cluster's databases, to check rows and to write as an unreachable node would.
 
 use super::{CLUSTER, TestCluster};
 use tim_core::id::{DatabaseName, Epoch};
@@ -6,7 +6,7 @@ use tim_core::placement;
 use tim_store::replication::Topology;
 use tim_store::{Database, Fence, FenceState, StorageKeys, Store, StoreConfig};
 
-/// All of them, with their ranges.
+/// Every database, with the fence of its range.
 pub struct Databases(Vec<(Database, Fence)>);
 
 impl Databases {
@@ -49,7 +49,7 @@ impl Databases {
         self.0.into_iter().map(named).collect()
     }
 
-    /// Where the id of an account or a conversation is.
+    /// Returns the database and the epoch that serve an account's or a conversation's ID.
     pub fn at(&self, id: &[u8]) -> (Database, Epoch) {
         let slot = placement::slot(id);
         let is_here = |fence: &Fence| fence.covers(slot) && fence.state == FenceState::Open;

@@ -141,7 +141,7 @@ impl Deployment {
                     NAMES[index],
                     index + 1,
                     site.cluster.client_url(0),
-                    // A retired data centre does not know: it was lost.
+                    // A retired data centre was lost, so its own configuration does not change.
                     site.retired && index != own,
                 )
                 .unwrap();

@@ -1,4 +1,4 @@
-//! The few HTTP requests that tests make.
+//! A minimal HTTP client.
 
 use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
@@ -9,7 +9,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::TcpStream;
 
-/// Status code and body.
+/// Returns the status and the body.
 pub async fn get(port: u16, path: &str) -> io::Result<(u16, String)> {
     let (code, body) = request(port, "GET", path, &[]).await?;
     Ok((code, String::from_utf8_lossy(&body).into_owned()))
@@ -19,7 +19,7 @@ pub async fn request(port: u16, method: &str, path: &str, body: &[u8]) -> io::Re
     request_with(port, (method, path), &[], body).await
 }
 
-/// A request with further headers.
+/// As [`request`], with further headers.
 pub async fn request_with(
     port: u16,
     (method, path): (&str, &str),
@@ -30,7 +30,7 @@ pub async fn request_with(
     Ok((answer.code, answer.body))
 }
 
-/// An answer, the names of its headers in small letters.
+/// A response. Header names are lower case.
 #[derive(Debug)]
 pub struct Answer {
     pub code: u16,
@@ -38,7 +38,7 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-/// A request without a body.
+/// Sends a request without a body, and returns the whole response.
 pub async fn exchange(port: u16, method: &str, path: &str, headers: &[(&str, &str)]) -> io::Result<Answer> {
     send(port, method, path, headers, &[]).await
 }

@@ -1,5 +1,5 @@
-//! Pairs that chat without a pause through whatever happens to the nodes, and the check that nothing was lost, doubled
-//! or reordered.
+//! Background load: pairs of clients that chat continuously, and the check that no message was lost, duplicated or
+//! reordered.
 
 use super::TestCluster;
 use super::raw::DOMAIN;
@@ -12,9 +12,9 @@ use tim_wire::TimMessage;
 use tim_wire::structs::operation;
 use tokio::task::JoinHandle;
 
-/// One pair: somebody who sends, somebody who receives.
+/// A sender and a receiver.
 pub struct Pair {
-    /// The ids of sender and receiver.
+    /// The IDs of the sender and the receiver.
     pub accounts: (String, String),
     sent: JoinHandle<Vec<(String, i64)>>,
     received: JoinHandle<Vec<(String, i64)>>,
@@ -22,19 +22,19 @@ pub struct Pair {
     stop: Arc<AtomicBool>,
 }
 
-/// All nodes, beginning with that one.
+/// Returns the addresses of all nodes, starting with `first`.
 fn all_from(cluster: &TestCluster, first: usize) -> Server {
     let count = cluster.nodes.len();
     at(cluster, (0..count).map(|place| (first + place) % count))
 }
 
-/// These nodes, in this order.
+/// Returns the addresses of these nodes, in this order.
 pub fn at(cluster: &TestCluster, nodes: impl IntoIterator<Item = usize>) -> Server {
     let urls = nodes.into_iter().map(|node| cluster.client_url(node));
     Server::at(urls.map(|url| url.parse::<Address>().unwrap()))
 }
 
-/// A client that begins with that node and knows all.
+/// Connects a client to node `first`. It can fail over to all others.
 pub async fn client(cluster: &TestCluster, name: &str, first: usize) -> (Client, Events) {
     connect(all_from(cluster, first), name).await
 }
@@ -44,7 +44,7 @@ async fn connect(server: Server, name: &str) -> (Client, Events) {
     options.ping_interval = Duration::from_secs(1);
     options.limits = Limits {
         in_flight_max: 16,
-        // As much as a test lets its nodes take.
+        // The largest frame limit that any test configures.
         sent_frame_bytes_max: 32 << 20,
         send_timeout: super::PATIENCE,
         ..Limits::default()
@@ -53,13 +53,13 @@ async fn connect(server: Server, name: &str) -> (Client, Events) {
 }
 
 impl Pair {
-    /// Begins to chat; sender and receiver are on different nodes where there are several.
+    /// Starts the chat. The two clients are on different nodes if the cluster has several.
     pub async fn begin(cluster: &TestCluster, number: usize, pause: Duration) -> Self {
         let servers = [all_from(cluster, number), all_from(cluster, number + 1)];
         Self::between(cluster, servers, number, pause).await
     }
 
-    /// As [`Pair::begin`], with clients that know no other node than theirs: they wait for it, whatever becomes of it.
+    /// As [`Pair::begin`], but each client reconnects only to its own node.
     pub async fn bound(cluster: &TestCluster, nodes: [usize; 2], number: usize, pause: Duration) -> Self {
         let servers = nodes.map(|node| at(cluster, [node]));
         Self::between(cluster, servers, number, pause).await
@@ -97,7 +97,7 @@ impl Pair {
         }
     }
 
-    /// Waits until so many more messages have an outcome.
+    /// Waits until `count` more messages have an outcome.
     pub async fn more(&self, count: usize) {
         let goal = self.progress.load(Ordering::Relaxed) + count;
         let reached = async {
@@ -110,7 +110,7 @@ impl Pair {
             .expect("messages go on");
     }
 
-    /// Ends the chat and checks it; how many messages it had.
+    /// Stops the chat, checks it, and returns the number of messages.
     pub async fn check(self) -> usize {
         self.finish().await.len()
     }
@@ -161,8 +161,8 @@ impl Pair {
     }
 }
 
-/// Texts and numbers as they came first, which is in the order of their numbers. A device may be given a message again,
-/// with the same number, while its confirmation is not durable.
+/// Returns the first delivery of each text and `mid`, and asserts that the `mid`s rise. A message may be delivered
+/// again, with the same `mid`, until its confirmation is durable.
 pub(super) fn in_order(received: Vec<(String, i64)>) -> Vec<(String, i64)> {
     let mut first_seen: BTreeMap<i64, String> = BTreeMap::new();
     let mut order = Vec::new();
@@ -182,10 +182,10 @@ pub(super) fn in_order(received: Vec<(String, i64)>) -> Vec<(String, i64)> {
     order
 }
 
-/// How the text of a sender's last message ends.
+/// The suffix of a sender's last message.
 pub(super) const LAST: &str = "last";
 
-/// Takes what others say, also while it was away, until the last of it.
+/// Receives other accounts' messages, live and offline, up to the last one.
 pub(super) async fn receive_until(
     client: &Client,
     events: &mut Events,
@@ -211,8 +211,7 @@ pub(super) async fn receive_until(
     all
 }
 
-/// Sends numbers behind some words, a few in flight, until it is stopped; then sends the last one and waits for all
-/// outcomes.
+/// Sends numbered texts, a few at a time, until stopped. Then sends the last one and waits for all outcomes.
 pub(super) async fn send_until_stopped(
     sender: &Client,
     (draft, words): (&TimMessage, &str),

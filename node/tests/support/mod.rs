@@ -58,12 +58,12 @@ pub use tim_test_support::{database, free_port};
 use tokio::time::Instant;
 use virtual_time::WallClock;
 
-/// How long anything may take that a test waits for: far more than needed, so that a busy machine fails no test.
+/// The timeout of every wait. It is generous, so that a busy machine fails no test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub const CLUSTER: &str = "chat";
 
-/// One node: its files, its ports, and the node while it runs.
+/// A node's files and ports, and its handle while it runs.
 pub struct Node {
     pub name: String,
     pub directory: PathBuf,
@@ -80,7 +80,7 @@ pub struct Node {
     running: Option<Running>,
 }
 
-/// A cluster in a temporary folder. Dropping it ends its nodes.
+/// A cluster in a temporary directory. Dropping it stops its nodes.
 pub struct TestCluster {
     pub directory: TempDir,
     pub databases: Vec<String>,
@@ -94,36 +94,35 @@ pub struct TestCluster {
     pub data_center: String,
     /// The section `[federation]`, or nothing.
     pub federation: String,
-    /// Lines of `[attachments]`. There is no such section without, because the released node rejects it.
+    /// Lines of `[attachments]`. If empty, the section is left out, because the released node rejects it.
     pub attachments: String,
     /// Whether nodes run several engine shards, each node a different number.
     sharded: bool,
-    /// Lines of `[presence.redis]`; there is no such section without.
+    /// Lines of `[presence.redis]`. If empty, the section is left out.
     pub redis_config: String,
     redis: Option<database::Redis>,
-    /// Lines added to the section of membership.
+    /// Lines added to `[membership]`.
     pub membership: &'static str,
-    /// Lines added to the section of storage.
+    /// Lines added to `[storage]`.
     pub storage: &'static str,
-    /// Lines added to the section of telemetry.
+    /// Lines added to `[telemetry]`.
     pub telemetry: String,
-    /// Lines added to the section of passwords.
+    /// Lines added to `[accounts.passwords]`.
     pub passwords: String,
-    /// Lines added to the section of listeners.
+    /// Lines added to `[listeners]`.
     pub listeners: String,
-    /// Whether the client port speaks TLS.
     pub client_tls: bool,
-    /// Whether the admin port speaks TLS.
     pub admin_tls: bool,
-    /// Folder with `tls.crt` and `tls.key` that client and admin port show where they speak TLS; none: the node's own.
+    /// The directory of the `tls.crt` and `tls.key` for the client and admin ports. With `None`, they use the node's
+    /// certificate.
     pub certificate: Option<PathBuf>,
-    /// Lines of the section of the server API; there is none without.
+    /// Lines of `[listeners.server_api]`. If empty, the section is left out.
     pub server_api: String,
-    /// How long a node that leaves waits for load balancers, in seconds.
+    /// How long a draining node waits for load balancers, in seconds.
     pub settle_seconds: u64,
 }
 
-/// Membership in which a node that stands still for a moment, as all do on a busy machine, is not taken for dead.
+/// Membership timeouts under which a node that stalls on a busy machine is not marked as failed.
 const STEADY: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
 
 /// The binary that [`TestCluster::spawn`] runs: `TIM_TEST_NODE`, or else the one built with the tests.
@@ -131,7 +130,7 @@ pub fn node_binary() -> PathBuf {
     std::env::var_os("TIM_TEST_NODE").map_or_else(|| env!("CARGO_BIN_EXE_tim-node").into(), PathBuf::from)
 }
 
-/// Log lines above INFO.
+/// Returns the log lines above INFO.
 pub fn loud_lines(log: &str) -> Vec<&str> {
     log.lines()
         .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "))
@@ -139,7 +138,7 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
 }
 
 impl TestCluster {
-    /// Files and ports of `count` nodes over SQLite databases; nothing runs yet.
+    /// Creates the files and ports of `count` nodes on SQLite databases, without starting them.
     pub fn prepare(count: usize, databases: &[&str]) -> Self {
         let in_process = virtual_time::enter();
         let directory = TempDir::new().unwrap();
@@ -208,20 +207,21 @@ impl TestCluster {
         });
     }
 
-    /// As [`TestCluster::prepare`], and all nodes run and serve.
+    /// [`Self::prepare`] and [`Self::run_all`].
     pub async fn start(count: usize, databases: &[&str]) -> Self {
         let mut cluster = Self::prepare(count, databases);
         cluster.run_all().await;
         cluster
     }
 
-    /// As [`TestCluster::start`], and accounts may have ten devices of each class; by default they have one.
+    /// As [`TestCluster::start`], but an account may have ten sessions instead of one.
     pub async fn start_for_many_devices(count: usize, databases: &[&str]) -> Self {
         Self::prepare(count, databases).run_for_many_devices().await
     }
 
-    /// For tests that kill and stop no node: a pause of the machine takes none of them out of the cluster, with what is not stored.
-    /// Nodes on virtual time notice no such pause, and keep the default timeouts.
+    /// Lengthens the failure detector's timeouts, for tests that kill or pause no node. A stall of the machine then
+    /// ejects no node, which would lose transient messages. Nodes on virtual time notice no stall, and keep the
+    /// defaults.
     pub fn steady(mut self) -> Self {
         if self.network.is_none() {
             self.membership = STEADY;
@@ -235,7 +235,7 @@ impl TestCluster {
         self
     }
 
-    /// As [`TestCluster::start_for_many_devices`], of a cluster that is prepared.
+    /// As [`TestCluster::start_for_many_devices`], for a prepared cluster.
     pub async fn run_for_many_devices(mut self) -> Self {
         self.extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
         self.run_all().await;
@@ -274,8 +274,8 @@ impl TestCluster {
         node.running = Some(Running::InProcess(running));
     }
 
-    /// Starts one node's process on a disk of its own of so many MiB, in place of the folder of the databases. The disk is
-    /// seen by nobody else, and goes with the process.
+    /// Starts one node's process with a private tmpfs of `mebibytes` MiB as its database directory. The mount ends with
+    /// the process.
     pub fn spawn_on_small_disk(&mut self, index: usize, mebibytes: usize) {
         let data = self.directory.path().join("data");
         let script = format!(
@@ -289,7 +289,7 @@ impl TestCluster {
         self.spawn_as(index, command);
     }
 
-    /// Starts one node with a command of the caller's.
+    /// Starts one node with the given command.
     pub fn spawn_as(&mut self, index: usize, mut command: Command) {
         assert!(self.network.is_none(), "a process cannot follow paused time");
         self.write_config(index);
@@ -412,7 +412,7 @@ log_filter = "info,tim_node=debug"
         self.nodes[index].running.take().unwrap().crash();
     }
 
-    /// Asks a node to hand over and end, as SIGTERM does.
+    /// Makes a node drain and exit, as SIGTERM does.
     pub fn drain(&self, index: usize) {
         self.running(index).order(Order::Drain);
     }
@@ -439,7 +439,6 @@ log_filter = "info,tim_node=debug"
         running.take().unwrap().exit_code()
     }
 
-    /// The process id of a node.
     pub fn pid(&self, index: usize) -> u32 {
         self.running(index).pid()
     }
@@ -471,23 +470,23 @@ log_filter = "info,tim_node=debug"
         virtual_time::settle();
     }
 
-    /// What a node has logged.
+    /// Returns a node's log since its last start.
     pub fn log(&self, index: usize) -> String {
         std::fs::read_to_string(self.nodes[index].directory.join("log")).unwrap_or_default()
     }
 
-    /// Waits until a node says it is ready.
+    /// Waits until a node reports that it is ready.
     pub async fn ready(&self, index: usize) {
         self.until(index, "/readyz", "ready", |code, _| code == 200).await;
     }
 
-    /// The body of `/status`.
+    /// Returns the body of `/status`.
     pub async fn status(&self, index: usize) -> serde_json::Value {
         let (_, body) = http::get(self.nodes[index].admin_port, "/status").await.unwrap();
         serde_json::from_str(&body).unwrap()
     }
 
-    /// Waits until a page of a node's admin port is as wanted; its body.
+    /// Polls a path of a node's admin port until `wanted` holds for the status and the body. Returns the body.
     pub async fn until(
         &self,
         index: usize,
@@ -512,7 +511,7 @@ log_filter = "info,tim_node=debug"
         );
     }
 
-    /// Waits until every running node has so many nodes in its view.
+    /// Waits until every running node has `count` serving nodes in its view.
     pub async fn see_each_other(&self, count: usize) {
         for index in 0..self.nodes.len() {
             if self.nodes[index].running.is_some() {
@@ -521,7 +520,7 @@ log_filter = "info,tim_node=debug"
         }
     }
 
-    /// Waits until one node has so many nodes in its view.
+    /// Waits until one node has `count` serving nodes in its view.
     pub async fn see_each_other_at(&self, index: usize, count: usize) {
         self.until(index, "/status", "so many in view", |_, body| {
             let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
@@ -535,24 +534,24 @@ log_filter = "info,tim_node=debug"
         .await;
     }
 
-    /// The WebSocket address of a node.
+    /// Returns a node's WebSocket URL.
     pub fn client_url(&self, index: usize) -> String {
         format!("ws://127.0.0.1:{}/tim", self.nodes[index].client_port)
     }
 
-    /// Registers an account on a node; its id.
+    /// Registers an account with the password `secret`, and returns its ID.
     pub async fn register(&self, index: usize, name: &str) -> String {
         raw::register(self.nodes[index].client_port, name, "secret").await
     }
 
-    /// A logged-in raw client.
+    /// Logs in with Thrift. It does not request the offline messages.
     pub async fn login(&self, index: usize, name: &str) -> raw::Raw {
         let mut raw = raw::Raw::connect(self.nodes[index].client_port).await;
         raw.login(name, "secret").await;
         raw
     }
 
-    /// Two registered accounts that are friends.
+    /// Registers two accounts, makes them friends, and returns their IDs. Both are offline afterwards.
     pub async fn friends(&self, one: &str, other: &str) -> (String, String) {
         let ids = (self.register(0, one).await, self.register(0, other).await);
         let mut first = self.login(0, one).await;
@@ -607,7 +606,7 @@ impl Drop for TestCluster {
     }
 }
 
-/// Folder helper for tests that change files under a running node.
+/// Replaces a file atomically, so that a running node never reads half of it.
 pub fn replace_file(path: &Path, content: &str) {
     let temporary = path.with_extension("new");
     std::fs::write(&temporary, content).unwrap();

@@ -1,5 +1,5 @@
-//! A member of the cluster as a node of an older version is: it takes part in gossip and proves who it is, and the calls that
-//! are asked of it are none that it knows.
+//! A mock of an older node. It takes part in gossip and authenticates, but implements none of the calls that it
+//! receives.
 
 use super::{CLUSTER, PATIENCE, TestCluster};
 use arc_swap::ArcSwap;
@@ -19,14 +19,14 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Code;
 use tonic::service::Routes;
 
-/// Takes part for as long as it is kept.
+/// Stays a member until it is dropped.
 pub struct OlderNode {
     heard: Arc<Heard>,
     _membership: Membership,
     _ends: DropGuard,
 }
 
-/// The calls that came, by their paths.
+/// The paths of the calls received.
 #[derive(Default)]
 struct Heard {
     paths: Mutex<Vec<String>>,
@@ -34,7 +34,7 @@ struct Heard {
 }
 
 impl OlderNode {
-    /// Serves in place of a node that is prepared and does not run.
+    /// Takes the place of a prepared node that is not running.
     pub async fn join(cluster: &TestCluster, index: usize) -> Self {
         let node = &cluster.nodes[index];
         let name = NodeName::new(&node.name).unwrap();
@@ -78,13 +78,13 @@ impl OlderNode {
         }
     }
 
-    /// How often a call has come.
+    /// Returns the number of calls to a path.
     pub fn heard(&self, path: &str) -> usize {
         let paths = self.heard.paths.lock().unwrap();
         paths.iter().filter(|heard| *heard == path).count()
     }
 
-    /// Waits until a call has come so often.
+    /// Waits until a path has been called `count` times.
     pub async fn until_heard(&self, path: &str, count: usize) {
         let wait = async {
             loop {

@@ -1,4 +1,4 @@
-//! What an operator asks of a node, over mutual TLS with the operator's certificate.
+//! A client of the control API, over mutual TLS with the operator's certificate.
 
 use super::{CLUSTER, TestCluster};
 use std::net::SocketAddr;

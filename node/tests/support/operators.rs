@@ -1,4 +1,4 @@
-//! A database of the operator's own, with tables that the cluster knows by statements alone.
+//! An external user database, which nodes access only through configured statements.
 
 use super::TestCluster;
 use super::database::{Kind, Server};
@@ -6,7 +6,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tim_store::Foreign;
 
-/// An empty database for the operator's own tables; the server ends with it.
+/// An empty external database. Dropping it stops its server.
 pub struct Operators {
     pub dsn: String,
     pool: Foreign,
@@ -15,7 +15,7 @@ pub struct Operators {
 }
 
 impl Operators {
-    /// Of a server of a kind, or a file of SQLite.
+    /// Creates the database on a new server, or with `None` as a SQLite file.
     pub fn new(kind: Option<Kind>) -> Self {
         super::virtual_time::enter();
         let directory = tempfile::tempdir().unwrap();
@@ -41,7 +41,7 @@ impl Operators {
         self.pool.rows(text, &[], 0).await.unwrap();
     }
 
-    /// What a cluster's configuration says of it: keys of `accounts.database` besides where it is.
+    /// Returns the `[accounts]` sections for this database. `statements` holds further keys of `[accounts.database]`.
     pub fn configuration(&self, cluster: &TestCluster, statements: &str) -> String {
         let file = cluster.directory.path().join("users.dsn");
         std::fs::write(&file, &self.dsn).unwrap();

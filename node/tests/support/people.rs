@@ -1,4 +1,4 @@
-//! People in rooms, for the tests that have them talk there.
+//! Named accounts with sessions, for tests of rooms.
 
 use super::TestCluster;
 use super::raw::Raw;
@@ -19,7 +19,7 @@ pub struct People {
 }
 
 impl People {
-    /// On a cluster of its own of which no node is killed or stopped.
+    /// Starts a [steady](TestCluster::steady) cluster, and logs these accounts in.
     pub async fn online(nodes: usize, names: &[&'static str]) -> Self {
         let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]).steady();
         cluster.run_all().await;
@@ -40,7 +40,8 @@ impl People {
         people
     }
 
-    /// The first account on the first node, the next on the next; every second one speaks JSON.
+    /// Logs an account in, and returns its offline messages. Accounts are spread over the nodes in name order, and
+    /// every second one uses JSON.
     pub async fn log_in(&mut self, name: &'static str) -> Vec<TimMessage> {
         let place = self.ids.keys().position(|known| *known == name).unwrap();
         let node = place % self.cluster.nodes.len();
@@ -93,7 +94,7 @@ impl People {
         self.at(who).send_struct(Command::Business, &request).await;
     }
 
-    /// An operation that is answered as done.
+    /// Sends command 41, and asserts that it succeeds.
     pub async fn done(&mut self, who: &str, rtype: i32, room: &str, other: Option<&str>) {
         self.ask(who, rtype, room, other).await;
         let other = other.map(|name| self.id(name));
@@ -115,7 +116,7 @@ impl People {
         self.at(who).send_struct(Command::Message, &message).await;
     }
 
-    /// The next message of a room, confirmed.
+    /// Returns and confirms the next message, which must be a room message.
     pub async fn hears(&mut self, who: &str) -> TimMessage {
         let message = self.at(who).message().await;
         assert_eq!(message.ms_type, message_kind::ROOM, "{who}: {message:?}");
@@ -133,7 +134,7 @@ impl People {
         mids[0]
     }
 
-    /// The answer to a list, if there is one: an empty one is answered by nothing, which the ping behind it shows.
+    /// Requests a list. Returns `None` if it is empty, in which case the node sends no response.
     pub async fn list(&mut self, who: &str, rtype: i32, room: Option<&str>) -> Option<TimNodes> {
         let request = TimReq {
             rtype: Some(rtype),
@@ -169,7 +170,7 @@ impl People {
         client.ack(Command::Nodes).await
     }
 
-    /// Nothing comes but the answer to a ping.
+    /// Asserts that no frame arrives before the response to a ping.
     pub async fn hears_nothing(&mut self, who: &str) {
         let client = self.at(who);
         let ping = tim_wire::frame::empty_client_frame(Command::Ping, client.encoding);

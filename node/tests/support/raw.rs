@@ -1,4 +1,4 @@
-//! A client that speaks frames: what it sends is exactly what the test says.
+//! A frame-level client that sends exactly what the test specifies.
 
 use super::{PATIENCE, http};
 use bytes::Bytes;
@@ -22,11 +22,11 @@ pub const DOMAIN: &str = "tlnet.top";
 pub struct Raw {
     socket: WebSocketStream<MaybeTlsStream<TcpStream>>,
     pub encoding: Encoding,
-    /// Whether it does as atim: leaves zeros behind what it sends, and takes no frame above 8 KiB.
+    /// Whether it behaves like atim, which pads payloads with zeros and accepts no frame above 8 KiB.
     pub is_like_atim: bool,
-    /// Frames that came while another one was waited for.
+    /// Frames that arrived while the test waited for another.
     waiting: Vec<ServerFrame>,
-    /// What the server closed with, where that came while something else was waited for.
+    /// The close code and reason, if the close arrived while the test waited for a frame.
     ended: Option<(u16, String)>,
 }
 
@@ -41,7 +41,7 @@ pub fn auth(name: &str, password: &str) -> TimAuth {
     }
 }
 
-/// Posts a frame to `/tim2`; the ack.
+/// Posts a frame to `/tim2`, and returns the ack.
 pub async fn post(port: u16, command: Command, encoding: Encoding, auth: &TimAuth) -> TimAck {
     let frame = client_frame(command, encoding, &auth.encode_payload(encoding));
     let (code, body) = http::request(port, "POST", "/tim2", &frame).await.unwrap();
@@ -50,14 +50,14 @@ pub async fn post(port: u16, command: Command, encoding: Encoding, auth: &TimAut
     TimAck::decode_payload(&Bytes::copy_from_slice(&body[1..]), encoding).unwrap()
 }
 
-/// Registers an account, which may exist already on the same password; its id.
+/// Registers an account, and returns its ID.
 pub async fn register(port: u16, name: &str, password: &str) -> String {
     let ack = post(port, Command::Register, Encoding::Thrift, &auth(name, password)).await;
     assert!(ack.ok, "{ack:?}");
     ack.n.unwrap()
 }
 
-/// Does something while these clients are there. Others do not answer when they are asked for a sign of life.
+/// Runs a future while these clients keep reading. A client that does not read misses the node's liveness pings.
 pub async fn while_there<T>(clients: &mut [&mut Raw], something: impl Future<Output = T>) -> T {
     let stay = futures::future::join_all(clients.iter_mut().map(|client| client.stays()));
     let mut something = std::pin::pin!(something);
@@ -132,13 +132,13 @@ impl Raw {
         self.socket.send(Message::Binary(frame)).await.unwrap();
     }
 
-    /// As a text message of the WebSocket.
+    /// Sends a frame as a WebSocket text message.
     pub async fn send_as_text(&mut self, frame: &Bytes) {
         let text = std::str::from_utf8(frame).unwrap();
         self.socket.send(Message::text(text)).await.unwrap();
     }
 
-    /// As one message in several fragments of the WebSocket.
+    /// Sends a frame as one WebSocket message in several fragments.
     pub async fn send_fragmented(&mut self, frame: &Bytes, fragment_bytes: usize) {
         let count = frame.len().div_ceil(fragment_bytes);
         for (place, fragment) in frame.chunks(fragment_bytes).enumerate() {
@@ -149,7 +149,7 @@ impl Raw {
         }
     }
 
-    /// Sends a ping of the WebSocket itself; what the answer to it carries.
+    /// Sends a WebSocket ping, and returns the payload of the pong.
     pub async fn websocket_ping(&mut self, payload: &'static [u8]) -> Bytes {
         let ping = Message::Ping(Bytes::from_static(payload));
         self.socket.send(ping).await.unwrap();
@@ -166,7 +166,7 @@ impl Raw {
     pub async fn send_struct(&mut self, command: Command, payload: &impl WireStruct) {
         let mut payload = payload.encode_payload(self.encoding).to_vec();
         if self.is_like_atim {
-            // A buffer that has doubled, and is sent with all that it has.
+            // atim sends its whole buffer, which grows by doubling.
             payload.resize(payload.len().next_power_of_two(), 0);
         }
         self.send(client_frame(command, self.encoding, &payload)).await;
@@ -179,7 +179,8 @@ impl Raw {
         ack
     }
 
-    /// How a login that was sent ends: its answer or, where it came at a bad time, what the close says, in the same form.
+    /// Returns the ack of a login that was sent. A transient failure arrives as a close with code 1013, which is
+    /// converted to an ack.
     pub async fn login_answer(&mut self) -> TimAck {
         loop {
             let message = tokio::time::timeout(PATIENCE, self.socket.next())
@@ -206,7 +207,7 @@ impl Raw {
         }
     }
 
-    /// The next frame, whatever it is; `None` when the server has closed.
+    /// Returns the next frame, or `None` once the server has closed.
     pub async fn next(&mut self) -> Option<ServerFrame> {
         if !self.waiting.is_empty() {
             return Some(self.waiting.remove(0));
@@ -234,19 +235,19 @@ impl Raw {
         }
     }
 
-    /// Is there: answers what it is asked, and keeps what comes for later.
+    /// Reads until the connection closes, which answers WebSocket pings, and queues the frames.
     async fn stays(&mut self) {
         while let Some(frame) = self.receive().await {
             self.waiting.push(frame);
         }
     }
 
-    /// Waits until the server closes; the code it gives.
+    /// Waits until the server closes, and returns the close code.
     pub async fn closed(&mut self) -> Option<u16> {
         self.closed_because().await.map(|(code, _)| code)
     }
 
-    /// Waits until the server closes; the code and the text that it gives.
+    /// Waits until the server closes, and returns the close code and reason.
     pub async fn closed_because(&mut self) -> Option<(u16, String)> {
         if let Some(ended) = self.ended.take() {
             return Some(ended);
@@ -261,7 +262,7 @@ impl Raw {
         }
     }
 
-    /// The next frame that fits; others are kept for later.
+    /// Returns the next frame that fits. Others stay queued.
     pub async fn frame_where(&mut self, fits: impl Fn(&ServerFrame) -> bool) -> ServerFrame {
         if let Some(place) = self.waiting.iter().position(&fits) {
             return self.waiting.remove(place);
@@ -275,12 +276,12 @@ impl Raw {
         }
     }
 
-    /// The next frame of a command.
+    /// Returns the next frame of a command.
     pub async fn frame(&mut self, command: Command) -> ServerFrame {
         self.frame_where(|frame| frame.command() == Some(command)).await
     }
 
-    /// The next ack of a command.
+    /// Returns the next ack of a command.
     pub async fn ack(&mut self, command: Command) -> TimAck {
         let encoding = self.encoding;
         let frame = self
@@ -293,7 +294,7 @@ impl Raw {
         TimAck::decode_payload(&frame.payload, encoding).unwrap()
     }
 
-    /// An ack of a command that has come already, while something else was waited for.
+    /// Removes and returns an ack of a command that is already queued.
     pub fn waiting_ack(&mut self, command: Command) -> Option<TimAck> {
         let encoding = self.encoding;
         let decoded = |frame: &ServerFrame| {
@@ -304,7 +305,7 @@ impl Raw {
         decoded(&self.waiting.remove(place))
     }
 
-    /// The next message; confirmed if that was asked for.
+    /// Returns the next message, and confirms it if the node requests that.
     pub async fn message(&mut self) -> TimMessage {
         let (message, sync_id) = self.unconfirmed_message().await;
         if let Some(sync_id) = sync_id {
@@ -313,7 +314,7 @@ impl Raw {
         message
     }
 
-    /// The next message and the sync id that it wants confirmed.
+    /// Returns the next message and its sync ID, without confirming it.
     pub async fn unconfirmed_message(&mut self) -> (TimMessage, Option<i32>) {
         let frame = self.frame(Command::Message).await;
         let message = TimMessage::decode_payload(&frame.payload, self.encoding).unwrap();
@@ -325,7 +326,7 @@ impl Raw {
         self.send(frame).await;
     }
 
-    /// The next notice of a business type.
+    /// Skips messages up to the next notice of a business type, and returns it.
     pub async fn notice(&mut self, business_type: i32) -> TimMessage {
         loop {
             let message = self.message().await;
@@ -367,7 +368,7 @@ impl Raw {
         self.send(frame).await;
     }
 
-    /// Whether anything has waited for this device. It is not confirmed, so it goes on waiting.
+    /// Whether this device has offline messages. It does not confirm them.
     pub async fn has_missed_something(&mut self) -> bool {
         self.ask_offline().await;
         let answers = [Some(Command::OfflineMessages), Some(Command::OfflineEnd)];
@@ -375,7 +376,7 @@ impl Raw {
         answer.command() == Some(Command::OfflineMessages)
     }
 
-    /// All offline messages up to their end, confirmed.
+    /// Fetches and confirms all offline messages.
     pub async fn offline(&mut self) -> Vec<TimMessage> {
         self.ask_offline().await;
         let mut all = Vec::new();
@@ -397,7 +398,7 @@ impl Raw {
         }
     }
 
-    /// A page of history, in however many frames it comes.
+    /// Returns a page of history, which may span several frames.
     pub async fn pull(&mut self, request: &TimReq) -> Vec<TimMessage> {
         self.send_struct(Command::PullMessages, request).await;
         let mut page = Vec::new();
@@ -413,17 +414,17 @@ impl Raw {
         }
     }
 
-    /// Drops what has come of a command while something else was waited for.
+    /// Drops the queued frames of a command.
     pub fn forget(&mut self, command: Command) {
         self.waiting.retain(|frame| frame.number != command.number());
     }
 
-    /// Whether nothing of a command comes within a time. Only for things that must not come.
+    /// Whether no frame of a command arrives within `wait`. Use it only for frames that must not arrive.
     pub async fn silent(&mut self, command: Command, wait: Duration) -> bool {
         tokio::time::timeout(wait, self.frame(command)).await.is_err()
     }
 
-    /// Closes with a code and reads on until the server has answered that.
+    /// Closes with a code, and waits for the server's close.
     pub async fn close_with(mut self, code: u16) {
         let frame = CloseFrame {
             code: code.into(),

@@ -1,4 +1,4 @@
-//! Somebody outside who is told of events.
+//! An HTTP endpoint for webhooks and callbacks.
 
 use super::PATIENCE;
 use axum::body::Bytes;
@@ -10,17 +10,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A request as it came.
+/// A recorded request.
 #[derive(Debug, Clone)]
 pub struct Told {
     pub path: String,
     pub headers: HeaderMap,
     pub body: Vec<u8>,
-    /// How it was answered.
+    /// The status of the response.
     pub answer: u16,
 }
 
-/// Takes what is posted to it, and answers as it is told.
+/// Records requests, and responds with a status and a body that the test sets.
 #[derive(Debug, Clone)]
 pub struct Receiver {
     pub port: u16,
@@ -58,17 +58,17 @@ impl Receiver {
         receiver
     }
 
-    /// From now on every request is answered so.
+    /// Sets the status of later responses.
     pub fn answers(&self, code: u16) {
         self.answer.store(code, Ordering::Relaxed);
     }
 
-    /// From now on every answer holds this.
+    /// Sets the body of later responses.
     pub fn says(&self, body: &'static [u8]) {
         *self.body.lock().unwrap() = body;
     }
 
-    /// All requests to a path so far.
+    /// Returns all requests to a path so far.
     pub fn requests(&self, path: &str) -> Vec<Told> {
         let told = self.told.lock().unwrap();
         told.iter().filter(|told| told.path == path).cloned().collect()
@@ -81,7 +81,7 @@ impl Receiver {
         events
     }
 
-    /// All events that were accepted at `/hook`, in order.
+    /// Returns all events that were accepted at `/hook`, in order.
     pub fn events(&self) -> Vec<Value> {
         let read = |told: &Told| serde_json::from_slice::<Value>(&told.body).unwrap()["events"].take();
         let mut events = self.requests("/hook");
@@ -92,7 +92,7 @@ impl Receiver {
             .collect()
     }
 
-    /// Waits until what has come is enough.
+    /// Waits until `enough` holds.
     pub async fn until(&self, what: &str, enough: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !enough(self) {

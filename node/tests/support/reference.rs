@@ -1,4 +1,4 @@
-//! Accounts as the reference engine has them.
+//! Accounts as upstream tim stores them.
 
 use super::raw::DOMAIN;
 use crc::{CRC_64_XZ, Crc};
@@ -6,8 +6,8 @@ use md5::{Digest as _, Md5};
 use tim_wire::IdScheme;
 use tim_wire::account_id::DEFAULT_SALT;
 
-/// The id of a name in the domain of the tests, and the hash of its password: bcrypt over the id's bytes, the salt, the domain,
-/// the password.
+/// Returns the ID of a name in the tests' domain, and its password hash: bcrypt over the ID's bytes, the salt, the
+/// domain and the password.
 pub fn account(name: &str, password: &str) -> (String, String) {
     let ids = IdScheme::default();
     let id = ids.account_id(name, DOMAIN);
@@ -23,7 +23,7 @@ pub fn account(name: &str, password: &str) -> (String, String) {
     (id, bcrypt::hash(hashed, 4).unwrap())
 }
 
-/// The same as a server of 2.0 has it: a checksum over an MD5, without the domain.
+/// As [`account`], for tim 2.0, whose hash is a checksum over an MD5 digest without the domain.
 pub fn account_of_2_0(name: &str, password: &str) -> (String, i64) {
     let ids = IdScheme::default();
     let id = ids.account_id(name, DOMAIN);

@@ -1,4 +1,4 @@
-//! A WebSocket connection below the frames: what it sends is exactly the bytes that the test says.
+//! A byte-level WebSocket connection, for malformed and partial frames.
 
 use super::PATIENCE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,10 +14,10 @@ impl Socket {
         Self::upgraded_with(port, b"").await
     }
 
-    /// The same, with bytes that do not wait for the server's answer.
+    /// As [`Self::upgraded`], and sends `frames` together with the upgrade request.
     pub async fn upgraded_with(port: u16, frames: &[u8]) -> Self {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-        // From a page of somebody else, as webtim may be.
+        // The origin differs from the host, as it may for webtim.
         let request = "GET /tim HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
                        Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
         stream
@@ -36,24 +36,24 @@ impl Socket {
         Self { stream }
     }
 
-    /// As it comes from the system.
+    /// Opens a TCP connection without upgrading it.
     pub async fn plain(port: u16) -> Self {
         let stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
         Self { stream }
     }
 
     pub async fn send(&mut self, bytes: &[u8]) {
-        // A server that has closed is what some tests wait for.
+        // Some tests expect the server to have closed.
         let _ = self.stream.write_all(bytes).await;
     }
 
-    /// A binary message, masked with zeros.
+    /// Sends a binary message, masked with zeros.
     pub async fn send_message(&mut self, payload: &[u8]) {
         self.send(&message(payload)).await;
     }
 
-    /// The next frame of the WebSocket as it is: its first byte, and what it carries. Its length has the shortest form, else
-    /// browsers would close.
+    /// Returns the first byte and the payload of the next WebSocket frame. Asserts that its length has the shortest
+    /// encoding, which browsers require.
     pub async fn frame(&mut self) -> (u8, Vec<u8>) {
         let frame = async {
             let first = self.stream.read_u8().await.unwrap();
@@ -72,7 +72,7 @@ impl Socket {
             .expect("a frame in time")
     }
 
-    /// Everything up to the end of the connection.
+    /// Reads until the connection ends.
     pub async fn rest(&mut self) -> Vec<u8> {
         let mut all = Vec::new();
         tokio::time::timeout(PATIENCE, async {
@@ -88,7 +88,7 @@ impl Socket {
     }
 }
 
-/// A binary message of a client, masked with zeros.
+/// Encodes a client's binary message, masked with zeros.
 pub fn message(payload: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0x82];
     match u16::try_from(payload.len()) {

@@ -11,12 +11,12 @@ use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimAck, TimReq, TimStream, WireStruct};
 use tokio::time::Instant;
 
-/// One piece of a stream, however it came.
+/// A received stream frame, in either form.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Heard {
     pub room: String,
     pub body: Vec<u8>,
-    /// Of the struct form: type and sender.
+    /// The type and the sender, which only the struct form has.
     pub of_struct: Option<(Option<i8>, String)>,
 }
 
@@ -36,7 +36,7 @@ impl Raw {
         self.ack(Command::VirtualRoom).await
     }
 
-    /// As [`Self::room_request`], and it has to succeed.
+    /// As [`Self::room_request`], and asserts that it succeeds.
     pub async fn done(&mut self, rtype: i32, room: &str, other: Option<&str>) {
         let ack = self.room_request(rtype, room, other).await;
         assert!(ack.ok && ack.t == Some(i64::from(rtype)), "{ack:?}");
@@ -74,12 +74,12 @@ impl Raw {
         self.send_struct(Command::Stream, &stream).await;
     }
 
-    /// Sends a raw frame in the form with a length.
+    /// Sends big data with a length prefix.
     pub async fn send_big(&mut self, command: Command, target: &str, data: &[u8]) {
         self.send(big_frame(command, target, data)).await;
     }
 
-    /// The next piece of a stream.
+    /// Returns the next stream frame.
     pub async fn stream(&mut self) -> Heard {
         let frame = self
             .frame_where(|frame| matches!(frame.command(), Some(Command::Stream | Command::BigBinaryStream)))
@@ -102,14 +102,14 @@ impl Raw {
         }
     }
 
-    /// The next big data to this account: its sender and data.
+    /// Returns the sender and the data of the next big-data frame.
     pub async fn big(&mut self, command: Command) -> (String, Vec<u8>) {
         let frame = self.frame(command).await;
         let big = BigData::parse_from_server(command, &frame.payload).unwrap();
         (big.node, big.data.to_vec())
     }
 
-    /// The code of the next refusal of a command, and its text.
+    /// Returns the code and the text of the next ack of a command, which must be an error.
     pub async fn refusal(&mut self, command: Command) -> (i32, String) {
         let ack = self.ack(command).await;
         assert!(!ack.ok, "{ack:?}");
@@ -118,7 +118,7 @@ impl Raw {
     }
 }
 
-/// A raw frame in the form with a length.
+/// Encodes big data with a length prefix.
 pub fn big_frame(command: Command, target: &str, data: &[u8]) -> Bytes {
     let big_data = BigData {
         command,
@@ -128,7 +128,7 @@ pub fn big_frame(command: Command, target: &str, data: &[u8]) -> Bytes {
     big_data.client_frame()
 }
 
-/// The relay of a room and its backup, as places in the cluster.
+/// Returns the node indexes of a virtual room's relay and its backup.
 pub fn owners(cluster: &TestCluster, room: &str) -> Vec<usize> {
     let info = |name: &str| NodeInfo {
         name: NodeName::new(name).unwrap(),
@@ -144,7 +144,7 @@ pub fn owners(cluster: &TestCluster, room: &str) -> Vec<usize> {
     owners.iter().map(place).collect()
 }
 
-/// Makes rooms until one lies as wanted.
+/// Creates virtual rooms until one has node `relay` as its relay.
 pub async fn room_with_relay(cluster: &TestCluster, owner: &mut Raw, relay: usize) -> String {
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {

@@ -1,5 +1,5 @@
-//! People who talk in a room without a pause through whatever happens to the nodes, and the check that every one of them has
-//! heard everything, once, and in one order.
+//! Background load: a room whose members all write continuously, and the check that each receives every message once
+//! and in the same order.
 
 use super::load::{LAST, client, in_order, receive_until, send_until_stopped};
 use super::{PATIENCE, TestCluster};
@@ -12,10 +12,9 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, TimMessage, TimReq};
 use tokio::task::JoinHandle;
 
-/// Texts with their numbers.
+/// Texts with their `mid`s.
 type Texts = Vec<(String, i64)>;
 
-/// A room in which everybody talks.
 pub struct TalkingRoom {
     room: String,
     members: Vec<Member>,
@@ -30,7 +29,7 @@ struct Member {
 }
 
 impl TalkingRoom {
-    /// Makes a room with one member at each node, who begin to talk. A member knows all nodes.
+    /// Creates a room with one member on each node, and starts their messages. Members can fail over to any node.
     pub async fn begin(cluster: &TestCluster, number: usize, pause: Duration) -> Self {
         let names: Vec<String> = (0..cluster.nodes.len())
             .map(|place| format!("talker{number}-{place}"))
@@ -44,7 +43,7 @@ impl TalkingRoom {
         Self { room, members, stop }
     }
 
-    /// Waits until so many more messages of each member have an outcome.
+    /// Waits until `count` more messages of each member have an outcome.
     pub async fn more(&self, count: usize) {
         let all = self.members.iter().map(|member| async {
             let goal = member.progress.load(Ordering::Relaxed) + count;
@@ -57,7 +56,7 @@ impl TalkingRoom {
             .expect("messages go on");
     }
 
-    /// Ends the talk and checks it; how many messages it had.
+    /// Stops the members, checks their messages, and returns the number of messages.
     pub async fn check(self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
         let mut said: BTreeMap<i64, String> = BTreeMap::new();
@@ -121,7 +120,7 @@ impl Member {
     }
 }
 
-/// What each text of a member begins with.
+/// Returns the prefix of a member's texts.
 fn words_of(name: &str) -> String {
     format!("{name} says ")
 }
@@ -130,7 +129,7 @@ async fn in_time(texts: JoinHandle<Texts>, what: &str) -> Texts {
     tokio::time::timeout(PATIENCE, texts).await.expect(what).unwrap()
 }
 
-/// An open room of the first, with the others in it.
+/// Registers the accounts, and creates an open room of all of them. The first is its founder.
 async fn room_of(cluster: &TestCluster, names: &[String]) -> String {
     let mut ids = Vec::new();
     for name in names {
@@ -159,7 +158,7 @@ async fn room_of(cluster: &TestCluster, names: &[String]) -> String {
     room
 }
 
-/// Everything that was said in a room, by its number.
+/// Returns a room's whole history, by `mid`.
 async fn history(client: &Client, room: &str) -> BTreeMap<i64, String> {
     const PAGE: u32 = 100;
     let mut all = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! A client of the server API that knows nothing of our codec: the `thrift` crate reads and writes, values are trees, and
-//! what the numbers mean stands in the tests, from the specification.
+//! A client of the server API that is independent of the node's codec. The `thrift` crate encodes untyped trees of
+//! values, and the tests take the field numbers from the specification.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use thrift::protocol::{
 };
 use thrift::transport::{TBufferedReadTransport, TBufferedWriteTransport};
 
-/// A value; fields of structs by number.
+/// A Thrift value. Struct fields are identified by number.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Bool(bool),
@@ -151,7 +151,7 @@ impl Value {
     }
 }
 
-/// Texts as arguments from number 1 on.
+/// Returns string arguments, numbered from 1.
 pub fn texts(given: &[&str]) -> Value {
     let fields = (1_i16..)
         .zip(given)
@@ -159,12 +159,12 @@ pub fn texts(given: &[&str]) -> Value {
     Value::Struct(fields.collect())
 }
 
-/// A struct as the only argument.
+/// Returns an argument list that holds one struct.
 pub fn only(fields: Vec<(i16, Value)>) -> Value {
     Value::Struct(vec![(1, Value::Struct(fields))])
 }
 
-/// The text of an exception, or the result.
+/// The result of a call, or the text of its exception.
 pub type Answer = Result<Value, String>;
 
 fn stream(port: u16) -> TcpStream {
@@ -174,14 +174,13 @@ fn stream(port: u16) -> TcpStream {
     stream
 }
 
-/// A connection.
 pub struct ThriftClient {
     input: TCompactInputProtocol<TBufferedReadTransport<Box<dyn Read + Send>>>,
     output: TCompactOutputProtocol<TBufferedWriteTransport<Box<dyn Write + Send>>>,
     sequence: i32,
 }
 
-/// TLS over a stream: both directions change one state, and no test reads while it writes.
+/// Both directions share one TLS state. That is safe because no test reads while it writes.
 type Tls = rustls::StreamOwned<rustls::ClientConnection, TcpStream>;
 
 struct Shared(Arc<Mutex<Tls>>);
@@ -213,7 +212,7 @@ impl ThriftClient {
         Self::over(Box::new(stream.try_clone().unwrap()), Box::new(stream))
     }
 
-    /// The same over TLS.
+    /// As [`Self::connect`], over TLS.
     pub fn connect_tls(port: u16, config: Arc<rustls::ClientConfig>) -> Self {
         let address = std::net::IpAddr::from([127, 0, 0, 1]).into();
         let tls = rustls::ClientConnection::new(config, address).unwrap();
@@ -229,12 +228,12 @@ impl ThriftClient {
         }
     }
 
-    /// A connection that has said who it is.
+    /// Connects and authenticates as the console user.
     pub fn authenticated(port: u16) -> Self {
         Self::connect(port).known()
     }
 
-    /// Says who it is.
+    /// Authenticates as the console user.
     pub fn known(mut self) -> Self {
         let client = &mut self;
         let ack = client.auth("console", "let me in");
@@ -246,7 +245,7 @@ impl ThriftClient {
         self.call("Auth", credentials(name, password)).unwrap()
     }
 
-    /// Whether a new connection is served: where there are too many it is closed.
+    /// Whether the node serves a new connection. At its limit it closes them.
     pub fn is_served(port: u16) -> bool {
         let auth = credentials("console", "let me in");
         Self::connect(port).try_call("Auth", &auth).is_ok()
@@ -258,7 +257,7 @@ impl ThriftClient {
     }
 
     pub fn try_call(&mut self, method: &str, arguments: &Value) -> thrift::Result<Answer> {
-        // What waits is done on a thread of its own, and other tasks of the test go on.
+        // The call blocks, so the test's other tasks must move to another thread.
         super::virtual_time::block_in_place(|| {
             self.sequence += 1;
             let head = TMessageIdentifier::new(method, TMessageType::Call, self.sequence);
@@ -280,14 +279,14 @@ impl ThriftClient {
         })
     }
 
-    /// Calls a method that succeeds with an ack; the ack.
+    /// Calls a method that must succeed, and returns its ack.
     pub fn done(&mut self, method: &str, arguments: Value) -> Value {
         let ack = self.call(method, arguments).unwrap();
         assert_eq!(ack.field(1), Some(&Value::Bool(true)), "{method}: {ack:?}");
         ack
     }
 
-    /// Calls a method that is refused; the code.
+    /// Calls a method that must fail, and returns the error code.
     pub fn refused(&mut self, method: &str, arguments: Value) -> i32 {
         let ack = self.call(method, arguments).unwrap();
         match (ack.field(1), ack.field(3)) {

@@ -79,12 +79,12 @@ pub(super) enum Proof {
     Forged,
 }
 
-/// One that has not been issued is all zeros.
+/// The token that a request presents. A token that has not been issued is all zeros.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Token {
     /// The mailbox's latest, even if it has been used.
     Own,
-    /// That of the next mailbox.
+    /// The token of the next mailbox.
     Foreign,
     /// The mailbox's latest, with the following period.
     Misdated,

@@ -22,9 +22,9 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Driver {
     ports: [u16; 2],
-    /// Each with its nonce.
+    /// The open connections, each with its nonce.
     connections: BTreeMap<Connection, (Raw, Bytes)>,
-    /// Each with its period.
+    /// Each mailbox's latest token, with its period.
     tokens: BTreeMap<Mailbox, (Bytes, i32)>,
 }
 
@@ -59,7 +59,7 @@ pub(super) fn decode(bytes: &Bytes) -> Option<Data> {
     (encode(data) == bytes).then_some(data)
 }
 
-/// Repeats a request while the response says so.
+/// Repeats a request while it fails transiently.
 pub(super) async fn call(raw: &mut Raw, request: TimRequest) -> TimResponse {
     let deadline = Instant::now() + PATIENCE;
     loop {

@@ -147,7 +147,7 @@ impl Generator {
         }
     }
 
-    /// Ends on the last day of something, or on the next.
+    /// Returns a sleep that ends on the last day before an expiry, or on the day after.
     fn sleep(&mut self) -> Action {
         let last_days = self.model.last_days().into_iter().take(4);
         let last_day = last_days.choose(&mut self.random).unwrap_or(self.model.today);
@@ -171,7 +171,7 @@ impl Generator {
                     (1, 30 * DAY + 1),
                     (1, 0),
                 ]);
-                // What two data centres make of a key that is an invitation in only one is not specified.
+                // The result is unspecified if a key is an invitation in only one of two data centres.
                 match mailbox % 2 {
                     0 => Op::Create(token, self.pick(&[(3, Key::Writer), (1, Key::Rival)]), None),
                     _ => Op::Create(token, Key::Writer, Some(seconds)),

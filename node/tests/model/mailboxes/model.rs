@@ -1,4 +1,5 @@
-//! What `docs/clients/mailboxes.md` promises. Positions and deletions are sets of entries here, not numbers in logs.
+//! The reference model of `docs/clients/mailboxes.md`. Positions and deletions are sets of entries here, not numbers in
+//! logs.
 
 use super::action::{
     Action, Connection, Data, Key, Mailbox, Meanwhile, Op, Position, Proof, Site, Token, Topology,
@@ -70,7 +71,7 @@ pub(super) struct Replica {
     pub(super) deleted_day: Option<u32>,
 }
 
-/// What a reader must get.
+/// The expected result of a fetch or a subscription.
 #[derive(Debug, Default)]
 pub(super) struct Reading {
     pub(super) entries: Entries,
@@ -102,7 +103,8 @@ pub(super) struct Model {
     pub(super) n_cuts: usize,
     pub(super) n_entries: usize,
     pub(super) token_periods: BTreeMap<Mailbox, u32>,
-    /// What the last position of each fetch with entries covers. It has no mailbox once that is forgotten.
+    /// The entries that the last position of each non-empty fetch covers. The mailbox is `None` once its tombstone has
+    /// expired.
     positions: Vec<(Option<Mailbox>, Entries)>,
     subscriptions: BTreeMap<(Connection, Mailbox), Entries>,
 }

@@ -32,7 +32,7 @@ query = "SELECT (SELECT COUNT(*) FROM tim_mailbox), COUNT(*), COALESCE(SUM(size)
 print([sum(column) for column in zip(*(sqlite3.connect(file, timeout=30).execute(query).fetchone() for file in sys.argv[1:]))])
 "#;
 
-/// What applies the limits on age when days have passed.
+/// How the limits on age are applied after days have passed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expiry {
     /// The test, with the store's calls that a node's scan makes.
@@ -54,7 +54,7 @@ pub(super) struct Subject {
     n_moves: [usize; 2],
     /// The model's day 0, in days from the Unix epoch.
     pub(super) first_day: u32,
-    /// Sets the clocks to noon of that day.
+    /// The clock offset that sets the clocks to noon of that day.
     first_step: i64,
 }
 

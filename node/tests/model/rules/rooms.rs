@@ -165,7 +165,7 @@ impl Model {
                 require(rank > 0 && (may_change || managers == room.managers))?;
                 room.managers = managers;
             }
-            // A manager's wish is ignored, because upstream clients send back the details that they have read.
+            // A manager's attempt is ignored, because upstream clients send back the details that they have read.
             RoomRequest::Transfer(target) if user != room.founder || target == user => require(rank > 0)?,
             RoomRequest::Transfer(target) => {
                 require(room.members.contains(&target) && room.muted[target] == Switch::Off)?;

@@ -1,5 +1,5 @@
-//! An account is deleted on three nodes while one of them is killed: it is out at once, refused from then on, and nothing
-//! of it is left in the databases but what the rule says, whichever engine they are of.
+//! Account deletion while one of three nodes is killed: sessions end at once, logins are refused, and the databases
+//! keep only what the deletion policy allows, on every engine.
 
 #![allow(
     clippy::unwrap_used,
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 const MORE: &str =
     "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n[accounts.deletion]\nsettle_seconds = 8";
 
-/// A cluster whose databases are of one engine, and their server.
+/// Starts a cluster on one database engine. Also returns the database server, if there is one.
 async fn start(nodes: usize, kind: Option<Kind>) -> (Administered, Option<Server>) {
     let cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     let server = kind.map(|kind| Server::start(kind).unwrap());
@@ -77,7 +77,7 @@ async fn say_in(raw: &mut Raw, room: &str, text: &str) {
     assert_eq!(echo.data_string.as_deref(), Some(text));
 }
 
-/// Asks until a node says that nothing is being deleted any more.
+/// Waits until a node lists no deletion in progress.
 async fn until_done(it: &Administered, node: usize) {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -91,7 +91,8 @@ async fn until_done(it: &Administered, node: usize) {
 }
 
 impl Databases {
-    /// Nothing of the account is left beside a conversation, nor in it.
+    /// Asserts that no cursor or entry of a conversation names the account. Returns the number of entries that still
+    /// have a body.
     async fn nothing_in(&self, conversation: ConversationId, account: &AccountId) -> usize {
         let (database, epoch) = self.at(&conversation.0);
         let query = PositionQuery {
@@ -128,8 +129,8 @@ impl Databases {
     }
 }
 
-/// Whose turn a deletion is.
-fn turn_of(cluster: &TestCluster, account: &AccountId) -> usize {
+/// Returns the node that runs the account's deletion.
+fn deleting_node(cluster: &TestCluster, account: &AccountId) -> usize {
     let key = [b"deletion\0", account.as_bytes()].concat();
     let score = |index: &usize| placement::score(&key, &NodeName::new(&cluster.nodes[*index].name).unwrap());
     (0..cluster.nodes.len()).max_by_key(score).unwrap()
@@ -143,7 +144,7 @@ async fn is_refused(port: u16) {
     assert_eq!((told.ok, told.error.unwrap().code), (false, Some(4105)));
 }
 
-async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
+async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     let (mut it, _server) = start(3, kind).await;
     let (alice, bob) = it.cluster.friends("alice", "bob").await;
     let carol = it.cluster.register(0, "carol").await;
@@ -156,7 +157,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
     friend.offline().await;
     let room = room(&mut devices[0], &[&bob, &carol]).await;
     for device in &mut devices[1..] {
-        // What the first one does is told to it alone.
+        // Only the first device gets the acks of its requests.
         device.ping().await;
     }
     devices[0].say(&bob, "a secret").await;
@@ -177,7 +178,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
     let (_, token) = it.call(0, &it.admin, ("POST", &path), Value::Null).await;
 
     let id = AccountId::new(&alice).unwrap();
-    let victim = turn_of(&it.cluster, &id);
+    let victim = deleting_node(&it.cluster, &id);
     let path = format!("/accounts/{alice}");
     let (code, problem) = it.call(0, &it.operate, ("DELETE", &path), Value::Null).await;
     assert_eq!((code, problem["code"].as_str()), (403, Some("TIM-A103")));
@@ -191,7 +192,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
     for device in &mut devices {
         let told = device.ack(Command::Logout).await;
         assert!(told.ok);
-        // What had come before is read; nothing comes any more.
+        // Reads the remaining frames until the connection closes.
         while device.next().await.is_some() {}
     }
     it.cluster.kill(victim);
@@ -233,7 +234,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
         friend.ack(Command::Business).await.error.unwrap().code,
         Some(4106)
     );
-    // The room has gone to bob, who came first.
+    // Bob joined first, so he inherits the room.
     say_in(&mut friend, &room, "mine now").await;
     let asked = TimNodes {
         ntype: node_kind::ROOM_INFO,
@@ -261,7 +262,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
     );
     let conversation = placement::room_conversation(&RoomId::new(&room).unwrap());
     looked.nothing_in(conversation, &id).await;
-    // The room, and the chat, which leads to what bob has said in it.
+    // Bob keeps the room, and the direct conversation with his own messages.
     assert_eq!((looked.listed(&id).await, looked.listed(&peer).await), (0, 2));
     let (database, epoch) = looked.at(&conversation.0);
     let members = database
@@ -277,24 +278,24 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_account_goes_while_a_node_dies_over_sqlite() {
-    an_account_goes_while_a_node_dies(None).await;
+async fn deletion_survives_a_node_crash_on_sqlite() {
+    deletion_survives_a_node_crash(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn an_account_goes_while_a_node_dies_over_postgresql() {
-    an_account_goes_while_a_node_dies(Some(Kind::Postgres)).await;
+async fn deletion_survives_a_node_crash_on_postgresql() {
+    deletion_survives_a_node_crash(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_an_account_goes_while_a_node_dies_over_mariadb() {
-    an_account_goes_while_a_node_dies(Some(Kind::MariaDb)).await;
+async fn full_deletion_survives_a_node_crash_on_mariadb() {
+    deletion_survives_a_node_crash(Some(Kind::MariaDb)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_account_goes_while_its_range_is_split() {
+async fn deletion_completes_during_a_split() {
     let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let it = Administered::start(1, &format!("{MORE}\n{layout}")).await;
     let mut ids = Vec::new();
@@ -337,7 +338,7 @@ async fn an_account_goes_while_its_range_is_split() {
             _ => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
-    // Clients show what was kept of them only with the profiles of who wrote it.
+    // Clients show a kept message only if its author has a profile.
     let query = TimNodes {
         ntype: node_kind::USER_INFO,
         nodelist: Some(ids.iter().map(|(one, _)| one.clone()).collect()),

@@ -25,7 +25,7 @@ const BCRYPT: &str = "$2a$04$FrEXaV6cdnWZ/5EB5oiAkez7POLDoCPbGOyRk1AT6g1oHseuoKH
 const LOGIN: &str = "login = \"SELECT id, hash FROM people WHERE name = ?\"";
 const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
 
-/// The account ID, or the error code.
+/// Logs in, and returns the account ID or the error code.
 async fn log_in(cluster: &TestCluster, name: &str, password: &str) -> Result<String, i32> {
     let mut client = Raw::connect(cluster.nodes[0].client_port).await;
     client
@@ -46,7 +46,7 @@ async fn people(operators: &Operators, id_type: &str, rows: &[String]) {
     operators.run(&insert).await;
 }
 
-/// A node that would stay away from the database for a minute after a failure.
+/// Starts a node whose backoff after a failure of the user database is one minute.
 async fn node(operators: &Operators, statements: &str) -> TestCluster {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let section = operators.configuration(&cluster, statements);

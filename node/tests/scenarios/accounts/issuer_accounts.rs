@@ -1,4 +1,4 @@
-//! Accounts of a JWT issuer's users: who else can reach them, and tokens and keys as providers issue them.
+//! Accounts of a JWT issuer's users: other ways to reach them, and tokens and keys as providers issue them.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! Logins with tokens of another user system, whose keys come, change, and stay away.
+//! Logins with JSON Web Tokens whose issuer publishes its keys late or rotates them.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -17,14 +17,14 @@ use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, TimAck, TimAuth, Token};
 use tokio::time::Instant;
 
-/// Another user system: it signs, and publishes its keys as long as it is up.
+/// A token issuer's JWKS endpoint. It returns status 503 until a key is published.
 #[derive(Clone)]
 struct Issuer {
     port: u16,
     published: Arc<Mutex<Option<Value>>>,
 }
 
-/// A key of it.
+/// A signing key of the issuer.
 struct Signer {
     id: &'static str,
     pair: rcgen::KeyPair,
@@ -105,7 +105,7 @@ fn code(ack: &TimAck) -> Option<i32> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
+async fn only_valid_issuer_tokens_log_in() {
     let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
     issuer.publishes(&signer);
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
@@ -114,7 +114,7 @@ async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     cluster.run_all().await;
     let token = signer.token("tim1", 60);
     let (client, ack) = login(&cluster, 0, &token, None).await;
-    // The account that name and domain have, whoever the client says it is.
+    // The account ID derives from the token's name and domain.
     assert_eq!((ack.ok, ack.n.as_deref()), (true, Some("UHuS8PoK2LX")), "{ack:?}");
     let (again, ack) = login(&cluster, 1, &token, Some("tim1")).await;
     assert!(ack.ok, "until it ends, on any node: {ack:?}");
@@ -129,7 +129,7 @@ async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
         let (_, ack) = login(&cluster, 0, &wrong, name).await;
         assert_eq!(code(&ack), Some(4115), "{wrong} {ack:?}");
     }
-    // It has no password, so none fits; and it is an account as any other.
+    // The account has no password. Otherwise it is an ordinary account.
     let mut by_password = Raw::connect(cluster.nodes[0].client_port).await;
     for password in ["", "x"] {
         by_password
@@ -175,7 +175,7 @@ async fn only_the_own_token_confirms_a_deletion(mut client: Raw, signer: &Signer
 }
 
 #[tokio::test(start_paused = true)]
-async fn keys_that_come_late_and_change_are_found() {
+async fn late_and_rotated_keys_are_fetched() {
     let issuer = Issuer::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = issuer.section();
@@ -188,14 +188,14 @@ async fn keys_that_come_late_and_change_are_found() {
     issuer.publishes(&first);
     gets_in(&cluster, &first, "tim1").await;
     assert!(!cluster.status(0).await.to_string().contains("TIM-N123"));
-    // Another key: the one before counts no more once the new one is known.
+    // Once the node has fetched the new key, it rejects the old one.
     issuer.publishes(&second);
     gets_in(&cluster, &second, "tim2").await;
     let (_, refused) = login(&cluster, 0, &first.token("tim1", 60), None).await;
     assert_eq!(code(&refused), Some(4115), "{refused:?}");
 }
 
-/// Keys are read again at most every ten seconds.
+/// Retries a login until it succeeds. Nodes fetch keys at most every ten seconds.
 async fn gets_in(cluster: &TestCluster, signer: &Signer, name: &str) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {

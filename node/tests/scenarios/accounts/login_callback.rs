@@ -1,4 +1,4 @@
-//! Logins that somebody outside looks at first.
+//! Logins that an external callback must approve.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -20,7 +20,7 @@ fn code(ack: &TimAck) -> Option<i32> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_asked_decides_and_the_password_as_well() {
+async fn login_needs_both_callback_approval_and_the_password() {
     let receiver = Receiver::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = receiver.port;
@@ -62,7 +62,7 @@ async fn who_is_asked_decides_and_the_password_as_well() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_gets_a_token_round_who_is_asked() {
+async fn token_does_not_bypass_the_callback() {
     let receiver = Receiver::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
@@ -86,7 +86,7 @@ async fn nobody_gets_a_token_round_who_is_asked() {
         .collect();
     let passwords: Vec<_> = shown.iter().map(|login| &login["pwd"]).collect();
     assert_eq!(passwords, ["guess", "right"]);
-    // Whoever has the token was shown when it was made: there is no password to be looked at any more.
+    // The callback approved the token request, and is not called again for the login.
     receiver.says(b"no");
     let mut client = Raw::connect(port).await;
     let by_token = TimAuth {
@@ -97,7 +97,7 @@ async fn nobody_gets_a_token_round_who_is_asked() {
     let ack = client.login_answer().await;
     assert_eq!((ack.ok, ack.n.as_deref()), (true, Some("alice")), "{ack:?}");
     assert_eq!(receiver.requests("/auth").len(), 2);
-    // A token that is none is no way round either.
+    // A used token does not bypass the callback either.
     let mut client = Raw::connect(port).await;
     let with_a_name = TimAuth {
         token: by_token.token,

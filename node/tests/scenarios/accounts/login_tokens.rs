@@ -1,4 +1,4 @@
-//! Login tokens that backends ask for with the passwords of their users, and tokens that clients keep for too long.
+//! Login tokens that backends request for their users, and stale tokens that clients present.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -21,7 +21,7 @@ fn code(ack: &TimAck) -> Option<i32> {
     ack.error.as_ref().and_then(|error| error.code)
 }
 
-/// What a backend of 2.0 gets for a name and a password.
+/// Requests a token through the tim 2.0 admin API, and returns the response.
 async fn token_for(it: &Administered, name: &str, password: &str) -> Value {
     let asked = json!({"name": name, "password": password, "domain": DOMAIN});
     it.post("/timToken", JSON, &asked.to_string()).await.1
@@ -35,7 +35,7 @@ fn by_number(given: &Value) -> TimAuth {
 }
 
 #[tokio::test(start_paused = true)]
-async fn imported_users_get_tokens_and_other_passwords() {
+async fn imported_users_get_tokens_and_change_passwords() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].client_port;
     let people = ["bob", "carol"].map(|name| (name, reference::account(name, "old one")));
@@ -54,7 +54,7 @@ async fn imported_users_get_tokens_and_other_passwords() {
     let (_client, ack) = log_in(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_ref(), Some(bob), "{ack:?}");
 
-    // Nobody has seen her password yet.
+    // Carol's imported hash has not been verified yet.
     let asked = json!({"name": carol, "domain": DOMAIN}).to_string();
     let (_, given) = it.post("/timToken", JSON, &asked).await;
     let (mut client, ack) = log_in(port, &by_number(&given)).await;
@@ -83,13 +83,13 @@ async fn a_backend_without_a_password_names_the_account_or_its_login() {
         assert_eq!(ack.n.as_ref(), Some(&alice), "{asked}: {ack:?}");
         client.close().await;
     }
-    // In no domain that name is somebody else's, who is not there.
+    // Without a domain, the name derives another account, which does not exist.
     let (_, refused) = it.post("/timToken", JSON, r#"{"name":"alice"}"#).await;
     assert_eq!(refused["error"]["code"], 4106, "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_password_is_looked_at_however_a_backend_writes_it() {
+async fn password_is_checked_in_any_key_case_and_in_a_query() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     it.register("alice").await;
     let console = [("username", "console"), ("password", "let me in")];
@@ -127,7 +127,7 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     assert_eq!(ack.n.as_deref(), Some("person-7"), "{ack:?}");
     first.close().await;
 
-    // One generation of clients says the name beside the token, which is not the id here.
+    // tim 2.1 clients send the name with the token. Here the name differs from the account ID.
     let given = raw::post(port, Command::Token, Encoding::Thrift, &auth("anna", "right")).await;
     let named = TimAuth {
         name: Some("anna".to_owned()),
@@ -137,14 +137,14 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     let (_client, ack) = log_in(port, &named).await;
     assert_eq!(ack.n.as_deref(), Some("person-7"), "{ack:?}");
 
-    // A backend that knows who it is needs no password, and nobody to have been here before.
+    // A backend that names the account ID needs no password, even before the account's first login.
     let (_, given) = it.post("/timToken", JSON, r#"{"name":"person-8"}"#).await;
     let (_client, ack) = log_in(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_deref(), Some("person-8"), "{ack:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_login_by_token_is_shown_with_what_the_token_was_asked_for_with() {
+async fn token_session_has_the_domain_and_extend_of_the_token_request() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let alice = it.register("alice").await;
     let [near, far] = [0, 1].map(|node: usize| it.cluster.nodes[node].client_port);
@@ -168,7 +168,7 @@ async fn a_login_by_token_is_shown_with_what_the_token_was_asked_for_with() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_login_that_names_somebody_else_uses_no_token_up() {
+async fn login_with_a_wrong_name_does_not_consume_the_token() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\ntoken_lifetime_seconds = 600\n".to_owned();
     cluster.run_all().await;
@@ -188,7 +188,7 @@ async fn a_login_that_names_somebody_else_uses_no_token_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_of_an_earlier_login_is_in_no_passwords_way() {
+async fn used_token_does_not_block_a_password_login() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let alice = cluster.register(0, "alice").await;

@@ -1,4 +1,5 @@
-//! A password that one node has verified costs no hash at the others, even when that node is dead.
+//! The password cache: a password that one node has verified is not hashed again on the others, even after that node
+//! has crashed.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -15,17 +16,17 @@ use tim_core::view::{NodeInfo, View};
 use tim_wire::{Command, Encoding, TimAck};
 use tokio::time::Instant;
 
-/// Enough that each pair of nodes owns some.
+/// Enough accounts that each pair of nodes owns some.
 const ACCOUNTS: usize = 24;
-/// A login waits so long for the owners, by design: on a busy machine an answer may come later, and costs a hash. Whoever was
-/// decided on sooner had all answers.
+/// How long a login waits for the account's owners. On a busy machine a response can come later, which costs a hash. A
+/// faster login had all responses.
 const ASK_LIMIT: Duration = Duration::from_millis(150);
-/// The calls that a node of an older version does not know.
+/// The calls that an older node does not implement.
 const IS_REMEMBERED: &str = "/tim.peer.v1.Passwords/IsRemembered";
 const REMEMBER: &str = "/tim.peer.v1.Passwords/Remember";
 
-/// A figure of a node about passwords, by where they are known.
-async fn figure(cluster: &TestCluster, node: usize, name: &str, source: &str) -> u64 {
+/// Returns a node's password metric for one value of the label `tim_password_source`.
+async fn metric(cluster: &TestCluster, node: usize, name: &str, source: &str) -> u64 {
     let (_, metrics) = http::get(cluster.nodes[node].admin_port, "/metrics")
         .await
         .unwrap();
@@ -44,19 +45,19 @@ fn read(metrics: &str, name: &str, source: &str) -> u64 {
 }
 
 async fn checked(cluster: &TestCluster, node: usize, source: &str) -> u64 {
-    figure(cluster, node, "tim_password_checked", source).await
+    metric(cluster, node, "tim_password_checked", source).await
 }
 
-/// How many tags these nodes keep for others, all of them together.
+/// Returns the total number of password tags that these nodes cache as owners.
 async fn kept(cluster: &TestCluster, nodes: &[usize]) -> u64 {
     let mut kept = 0;
     for node in nodes {
-        kept += figure(cluster, *node, "tim_password_remembered_count", "owners").await;
+        kept += metric(cluster, *node, "tim_password_remembered_count", "owners").await;
     }
     kept
 }
 
-/// Waits until these nodes keep so many.
+/// Waits until these nodes cache `count` tags as owners.
 async fn kept_by_owners(cluster: &TestCluster, nodes: &[usize], count: u64) {
     let wait = async {
         while kept(cluster, nodes).await != count {
@@ -74,7 +75,7 @@ async fn try_login(cluster: &TestCluster, node: usize, name: &str, password: &st
     (client, ack)
 }
 
-/// The code of the refusal; nothing for a login.
+/// Logs in, and returns the error code if that fails.
 async fn refusal(cluster: &TestCluster, node: usize, name: &str, password: &str) -> Option<i32> {
     let (_, ack) = try_login(cluster, node, name, password).await;
     assert_eq!(ack.ok, ack.error.is_none(), "{ack:?}");
@@ -85,7 +86,7 @@ fn names() -> Vec<String> {
     (0..ACCOUNTS).map(|number| format!("anna{number}")).collect()
 }
 
-/// The view of so many nodes that serve.
+/// Returns the view of a cluster with `nodes` serving nodes.
 fn view(nodes: usize) -> View {
     let node = |index| NodeInfo {
         name: NodeName::new(format!("chat-{index}")).unwrap(),
@@ -95,7 +96,7 @@ fn view(nodes: usize) -> View {
     View::new((0..nodes).map(node).collect())
 }
 
-/// The places of the nodes that are written for an account, and then of the other.
+/// Returns the indexes of an account's primary and follower.
 fn owners(account: &str, nodes: usize) -> Vec<usize> {
     let (account, view) = (AccountId::new(account).unwrap(), view(nodes));
     let owners = shard_owners_of(&account, &view);
@@ -104,27 +105,27 @@ fn owners(account: &str, nodes: usize) -> Vec<usize> {
         .collect()
 }
 
-/// Logs in where the password is not known; whether an owner knew it, and how long that took.
+/// Logs in on a node that has not cached the password. Returns whether an owner had, and the duration of the login.
 async fn known_by_owners(cluster: &TestCluster, node: usize, name: &str) -> (bool, Duration) {
-    let figures = async || {
-        let mut figures = [0; 3];
-        for (figure, source) in figures.iter_mut().zip(["node", "owners", "hash"]) {
-            *figure = checked(cluster, node, source).await;
+    let counts = async || {
+        let mut counts = [0; 3];
+        for (metric, source) in counts.iter_mut().zip(["node", "owners", "hash"]) {
+            *metric = checked(cluster, node, source).await;
         }
-        figures
+        counts
     };
-    let [own, owners, hash] = figures().await;
+    let [own, owners, hash] = counts().await;
     let began = Instant::now();
     assert_eq!(refusal(cluster, node, name, "secret").await, None);
     let took = began.elapsed();
-    let now = figures().await;
+    let now = counts().await;
     let known = now == [own, owners + 1, hash];
     assert!(known || now == [own, owners, hash + 1], "{now:?}");
     (known, took)
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_comes_back_from_a_killed_node_costs_no_hash() {
+async fn reconnect_after_a_node_crash_costs_no_hash() {
     let mut cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (mut accounts, mut sessions) = (Vec::new(), Vec::new());
     for name in names() {
@@ -139,7 +140,7 @@ async fn who_comes_back_from_a_killed_node_costs_no_hash() {
     );
     kept_by_owners(&cluster, &[0, 1, 2], 2 * ACCOUNTS as u64).await;
     cluster.kill(0);
-    // At once: the others still take it for alive.
+    // The other nodes have not detected the crash yet.
     let (mut asked, mut late) = (0, 0);
     for (name, owners) in &accounts {
         let is_owner = |node: &usize| owners.contains(node);
@@ -151,7 +152,7 @@ async fn who_comes_back_from_a_killed_node_costs_no_hash() {
         let (known, took) = known_by_owners(&cluster, asking, name).await;
         assert!(known || took >= ASK_LIMIT, "a hash after {took:?}");
         (asked, late) = (asked + 1, late + usize::from(!known));
-        // Who was here once is remembered here.
+        // The node caches the password after the first login.
         let known_here = checked(&cluster, asking, "node").await;
         assert_eq!(refusal(&cluster, asking, name, "secret").await, None);
         assert_eq!(checked(&cluster, asking, "node").await, known_here + 1);
@@ -160,7 +161,7 @@ async fn who_comes_back_from_a_killed_node_costs_no_hash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_owners_are_told_of_live_sessions() {
+async fn new_owners_get_the_tags_of_open_sessions() {
     let mut cluster = TestCluster::start(3, &["d0"]).await;
     let mut sessions = Vec::new();
     for name in names() {
@@ -169,13 +170,13 @@ async fn new_owners_are_told_of_live_sessions() {
     }
     kept_by_owners(&cluster, &[0, 1, 2], 2 * ACCOUNTS as u64).await;
     cluster.kill(0);
-    // Of two nodes each owns everything.
+    // With two nodes, both own every account.
     kept_by_owners(&cluster, &[1], ACCOUNTS as u64).await;
     kept_by_owners(&cluster, &[2], ACCOUNTS as u64).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_live_sessions_logged_in_with_is_not_forgotten() {
+async fn tag_of_an_open_session_does_not_expire() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();
     let cluster = cluster.run_for_many_devices().await;
@@ -188,7 +189,7 @@ async fn what_live_sessions_logged_in_with_is_not_forgotten() {
     }
     let anna = kept_elsewhere.unwrap();
     let _session = cluster.login(0, &anna).await;
-    // Whoever has no session is forgotten; so is, once more, who came later than she.
+    // Tags without a session expire, including one that is newer than Anna's.
     kept_by_owners(&cluster, &[0, 1, 2], 2).await;
     cluster.register(0, "gone").await;
     kept_by_owners(&cluster, &[0, 1, 2], 4).await;
@@ -200,7 +201,7 @@ async fn what_live_sessions_logged_in_with_is_not_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_or_wrong_password_gets_in_nowhere() {
+async fn old_or_wrong_password_is_refused_on_every_node() {
     let it = Administered::start_steady(3, "").await;
     let cluster = &it.cluster;
     let anna = cluster.register(0, "anna").await;
@@ -233,7 +234,7 @@ async fn an_old_or_wrong_password_gets_in_nowhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
+async fn rate_limited_address_causes_no_query_to_owners() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.extra = "[limits]\nfailed_logins_per_address_per_minute = 1\n".to_owned();
     cluster.run_all().await;
@@ -244,7 +245,7 @@ async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
         assert_eq!(refusal(&cluster, node, "anna", "secret").await, Some(5104));
         assert_eq!(checked(&cluster, node, "owners").await, 0);
     }
-    // Where it was verified it is known all the same,
+    // The node that verified the password still accepts it.
     assert_eq!(refusal(&cluster, 0, "anna", "secret").await, None);
     let ask = async |password: &str| {
         let port = cluster.nodes[0].client_port;
@@ -253,7 +254,7 @@ async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
     };
     assert_eq!(ask("wrong").await, Some(4102));
     assert_eq!(ask("secret").await, None);
-    // but is not guessed: each account allows a few tries a minute.
+    // Its cache does not help with guessing: each account allows a few attempts per minute.
     let refused = async {
         while ask("secret").await.is_none() {
             assert_eq!(ask("wrong").await, Some(5104));
@@ -271,17 +272,18 @@ async fn an_older_node_costs_a_hash_and_nothing_else() {
     let mut accounts = Vec::new();
     for name in names() {
         let account = cluster.register(0, &name).await;
-        // Sessions are registered at the first owner; of that the older one knows nothing here either.
+        // Sessions register with the account's primary, which the older node does not implement either.
         if owners(&account, 2)[0] == 0 {
             accounts.push(name);
         }
     }
-    // What it has verified itself it forgets.
+    // The restart empties the node's own cache.
     cluster.terminate(0).await;
     cluster.spawn(0);
     let older = OlderNode::join(&cluster, 1).await;
     cluster.see_each_other_at(0, 2).await;
-    // The first one may be hashed before there is a link to ask over; who verified tells the owners over one that stands then.
+    // The first password may be hashed before the peer link is up. The link is up once the node has sent the tag to the
+    // owners.
     let (known, _) = known_by_owners(&cluster, 0, &accounts[0]).await;
     assert!(!known);
     older.until_heard(REMEMBER, 1).await;

@@ -97,7 +97,7 @@ async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
     change_password(&mut changer, "secret", "changed").await;
 
     let open = sessions(&cluster, "secret").await;
-    // What a node writes that cannot reach this one.
+    // Writes the revocation as a node would that cannot reach this one.
     let (database, epoch) = Databases::of(&cluster).await.at(alice.as_bytes());
     let revoke = |account: &mut Account| {
         account.revoke_access(0);

@@ -1,5 +1,4 @@
-//! How many sessions an account may have, and accounts that are blocked: on one node and on three, where the sessions are
-//! on different ones.
+//! Session limits and blocked accounts, on one node and with the sessions spread over three.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -19,26 +18,26 @@ use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 use tokio::time::Instant;
 
 on_redis!(on_redis:
-    the_oldest_session_yields_and_is_told(3),
+    oldest_session_is_evicted_and_notified(3),
 );
 on_redis!(full_on_redis:
-    a_login_a_moment_after_another_is_refused(3),
-    classes_of_devices_have_a_limit_of_their_own(3),
-    who_comes_back_at_once_is_let_in(3),
-    who_has_changed_networks_is_let_in(3),
-    logins_at_once_end_within_the_limit(3),
-    a_session_on_a_dead_node_keeps_nobody_from_logging_in,
-    nobody_yields_to_a_session_that_is_no_more,
+    login_within_the_interval_is_refused(3),
+    each_device_class_has_its_own_limit(3),
+    login_right_after_a_close_is_accepted(3),
+    login_replaces_a_dead_connection(3),
+    concurrent_logins_end_within_the_limit(3),
+    session_on_a_crashed_node_blocks_no_login,
+    session_on_a_crashed_node_causes_no_eviction,
 );
 
 on_one_node_and_on_three!(
-    the_oldest_session_yields_and_is_told,
-    a_login_a_moment_after_another_is_refused,
-    classes_of_devices_have_a_limit_of_their_own,
-    who_comes_back_at_once_is_let_in,
-    who_has_changed_networks_is_let_in,
-    logins_at_once_end_within_the_limit,
-    a_blocked_account_is_out_everywhere_until_its_time,
+    oldest_session_is_evicted_and_notified,
+    login_within_the_interval_is_refused,
+    each_device_class_has_its_own_limit,
+    login_right_after_a_close_is_accepted,
+    login_replaces_a_dead_connection,
+    concurrent_logins_end_within_the_limit,
+    block_applies_on_every_node_until_it_expires,
     a_token_works_once_in_the_whole_cluster,
 );
 
@@ -49,7 +48,7 @@ async fn cluster(nodes: usize, sessions: &str) -> TestCluster {
     cluster
 }
 
-/// A login of a device of a class; the answer.
+/// Logs in with JSON, and returns the connection and the ack.
 async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> (Raw, TimAck) {
     let mut client = Raw::connect(cluster.nodes[node % cluster.nodes.len()].client_port).await;
     client.encoding = Encoding::Json;
@@ -65,7 +64,7 @@ fn device(name: &str, class: i8) -> TimAuth {
     }
 }
 
-/// Waits until a client has been told to stay away and is closed.
+/// Waits for a forced logout and the end of the connection.
 async fn is_out(client: &mut Raw) {
     let told = client.ack(Command::Logout).await;
     assert_eq!((told.ok, told.error), (true, None));
@@ -77,8 +76,8 @@ fn refusal(ack: &TimAck) -> (i32, String) {
     (error.code.unwrap(), error.info.unwrap())
 }
 
-async fn the_oldest_session_yields_and_is_told(nodes: usize) {
-    // The interval of the reference would make this test wait.
+async fn oldest_session_is_evicted_and_notified(nodes: usize) {
+    // Upstream tim's default interval would make this test wait.
     let cluster = cluster(nodes, "login_interval_seconds = 0").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let (mut first, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
@@ -96,7 +95,7 @@ async fn the_oldest_session_yields_and_is_told(nodes: usize) {
     third.ping().await;
 }
 
-async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
+async fn login_within_the_interval_is_refused(nodes: usize) {
     let sessions = "[sessions]\nlogin_interval_seconds = 8\nlogin_timeout_millis = 60000\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
     let admin = Administered::start_steady(nodes, sessions).await;
     let (cluster, name) = (&admin.cluster, "bob");
@@ -107,7 +106,7 @@ async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
     assert!(ack.ok);
     // A session reaches the presence registry after its login is acknowledged.
     admin.await_online(1, &account).await;
-    // It is not used up by a login that is to come later.
+    // A refused login does not consume the token.
     let auth = TimAuth {
         token: token.n.map(Token::Text),
         termtyp: Some(1),
@@ -122,7 +121,7 @@ async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
         info.starts_with("TIM-P105 sessions.per_device_class_max is 1"),
         "{info}"
     );
-    // Nobody was thrown out, and the socket stays for another attempt.
+    // No session was evicted, and the connection stays open for another attempt.
     first.ping().await;
     let wait: u64 = info
         .rsplit_once("again in ")
@@ -139,7 +138,7 @@ async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
     is_out(&mut first).await;
 }
 
-async fn classes_of_devices_have_a_limit_of_their_own(nodes: usize) {
+async fn each_device_class_has_its_own_limit(nodes: usize) {
     let cluster = cluster(
         nodes,
         "per_account_max = 3\nper_device_class_max = 1\nlogin_interval_seconds = 0",
@@ -152,11 +151,11 @@ async fn classes_of_devices_have_a_limit_of_their_own(nodes: usize) {
     for client in [&mut phone, &mut browser, &mut tablet] {
         client.ping().await;
     }
-    // The other browser goes, though the telephone is older.
+    // The other browser is evicted, although the phone is older.
     let (mut other_browser, ack) = log_in(&cluster, 0, &device("bob", 2)).await;
     assert!(ack.ok);
     is_out(&mut browser).await;
-    // A fourth class is one session too many: the oldest of all goes.
+    // A fourth class exceeds the account's limit, so its oldest session is evicted.
     let (mut watch, ack) = log_in(&cluster, 1, &device("bob", 4)).await;
     assert!(ack.ok);
     is_out(&mut phone).await;
@@ -165,7 +164,7 @@ async fn classes_of_devices_have_a_limit_of_their_own(nodes: usize) {
     }
 }
 
-async fn who_comes_back_at_once_is_let_in(nodes: usize) {
+async fn login_right_after_a_close_is_accepted(nodes: usize) {
     let cluster = cluster(nodes, "login_interval_seconds = 600").await;
     cluster.register(0, "bob").await;
     for number in 0..6 {
@@ -175,7 +174,7 @@ async fn who_comes_back_at_once_is_let_in(nodes: usize) {
     }
 }
 
-async fn who_has_changed_networks_is_let_in(nodes: usize) {
+async fn login_replaces_a_dead_connection(nodes: usize) {
     let cluster = cluster(
         nodes,
         "login_interval_seconds = 600\nlogin_probe_timeout_millis = 100",
@@ -196,7 +195,7 @@ async fn who_has_changed_networks_is_let_in(nodes: usize) {
     client.ping().await;
 }
 
-async fn logins_at_once_end_within_the_limit(nodes: usize) {
+async fn concurrent_logins_end_within_the_limit(nodes: usize) {
     let cluster = cluster(
         nodes,
         "per_account_max = 2\nper_device_class_max = 2\nlogin_interval_seconds = 0",
@@ -211,7 +210,7 @@ async fn logins_at_once_end_within_the_limit(nodes: usize) {
     let clients = futures::future::join_all(logins).await;
     let ends = clients.into_iter().map(|(mut client, ack)| async move {
         assert!(ack.ok);
-        // Whoever is out is told; the others go on.
+        // Evicted sessions get a logout ack.
         (client.silent(Command::Ack, Duration::from_secs(4)).await, client)
     });
     let ends = futures::future::join_all(ends).await;
@@ -226,7 +225,7 @@ async fn logins_at_once_end_within_the_limit(nodes: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
+async fn session_without_pings_is_closed_despite_other_frames() {
     let cluster = cluster(1, "ping_timeout_seconds = 10").await;
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
@@ -235,7 +234,7 @@ async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
     loop {
         talking.ask_offline().await;
         pinging.ping().await;
-        // A moment for the answer, or for the end.
+        // Waits briefly for the connection to close.
         let answered = async { while talking.next().await.is_some() {} };
         if tokio::time::timeout(Duration::from_millis(250), answered)
             .await
@@ -249,7 +248,7 @@ async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
     pinging.ping().await;
 }
 
-async fn a_session_on_a_dead_node_keeps_nobody_from_logging_in() {
+async fn session_on_a_crashed_node_blocks_no_login() {
     let mut cluster = cluster(3, "login_interval_seconds = 600").await;
     cluster.register(0, "bob").await;
     for victim in [2, 1] {
@@ -262,7 +261,7 @@ async fn a_session_on_a_dead_node_keeps_nobody_from_logging_in() {
     }
 }
 
-async fn nobody_yields_to_a_session_that_is_no_more() {
+async fn session_on_a_crashed_node_causes_no_eviction() {
     let limits = "per_account_max = 2\nper_device_class_max = 2\nlogin_interval_seconds = 600";
     let mut cluster = cluster(3, limits).await;
     cluster.register(0, "bob").await;
@@ -283,7 +282,7 @@ async fn nobody_yields_to_a_session_that_is_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ids_come_from_the_seed_or_are_the_names() {
+async fn ids_derive_from_the_seed_or_equal_the_names() {
     let with = async |accounts: &str| {
         let mut cluster = TestCluster::prepare(1, &["d0"]);
         cluster.extra = format!("[accounts]\n{accounts}\n");
@@ -320,7 +319,7 @@ fn unix_ms() -> i64 {
     i64::try_from(now.as_millis()).unwrap()
 }
 
-async fn a_blocked_account_is_out_everywhere_until_its_time(nodes: usize) {
+async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
     let cluster = cluster(nodes, "per_account_max = 3\nper_device_class_max = 3").await;
     let bob = cluster.register(0, "bob").await;
     let carol = cluster.register(0, "carol").await;
@@ -378,7 +377,7 @@ async fn a_blocked_account_is_out_everywhere_until_its_time(nodes: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
+async fn node_that_missed_a_block_ends_the_session_later() {
     let cluster = cluster(3, "").await;
     let bob = cluster.register(0, "bob").await;
     let (mut client, ack) = log_in(&cluster, 2, &device("bob", 1)).await;
@@ -393,11 +392,11 @@ async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
         match control.block_account(block.clone()).await {
             Ok(reply) if !reply.get_ref().untold_nodes.is_empty() => break reply.into_inner(),
             Ok(_) => {}
-            // Stopped while it wrote, it keeps the lock of a file that all nodes share.
+            // A node that was paused during a write holds the lock of the shared SQLite file.
             Err(status) => assert_eq!(status.code(), tonic::Code::Cancelled, "{status}"),
         }
         cluster.resume(2);
-        // Meanwhile the others may have taken it for dead, and would not try to tell it.
+        // The other nodes may have marked it as failed, and would not try to notify it.
         cluster.see_each_other(3).await;
     };
     assert_eq!(
@@ -409,7 +408,7 @@ async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_could_not_be_told_that_a_block_was_lifted_lets_in() {
+async fn node_that_missed_an_unblock_accepts_the_login() {
     let cluster = cluster(1, "").await;
     let bob = cluster.register(0, "bob").await;
     let mut control = operator::connect(&cluster, 0).await;
@@ -420,7 +419,7 @@ async fn a_node_that_could_not_be_told_that_a_block_was_lifted_lets_in() {
     assert!(control.block_account(block).await.unwrap().into_inner().done);
     let (_, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
     assert_eq!(refusal(&ack).0, 4105);
-    // As another node lifts it that does not reach this one.
+    // Lifts the block as a node would that cannot reach this one.
     let account = AccountId::new(&bob).unwrap();
     let (database, epoch) = Databases::of(&cluster).await.at(account.as_bytes());
     let lifted = Block { account, until_ms: 0 };
@@ -452,7 +451,7 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
         token: Some(token),
         ..TimAuth::default()
     };
-    // One token in all its forms, on all nodes at once: one login.
+    // All forms of one token are presented on all nodes at once. Exactly one login succeeds.
     let forms = [
         by(Token::Number(number)),
         by(Token::Text(text.clone())),
@@ -472,7 +471,7 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     assert_eq!(accepted[0].n.as_deref(), Some(bob.as_str()));
     let refused = answers.iter().filter(|ack| !ack.ok);
     refused.for_each(|ack| assert_eq!(refusal(ack).0, 4115));
-    // Somebody else's name does not go with it.
+    // The token is refused with another account's name.
     let (_, text) = ask().await;
     let with_a_name = TimAuth {
         name: Some("carol".to_owned()),

@@ -1,5 +1,5 @@
-//! Users that are not the cluster's own: anybody, those of a database of the operator's on every engine, and accounts that come with
-//! the hashes of the reference engine.
+//! External users: `users = "anyone"`, an external user database on every engine, and accounts imported with upstream
+//! tim's password hashes.
 
 #![allow(
     clippy::unwrap_used,
@@ -29,7 +29,7 @@ fn named(name: &str, password: Option<&str>) -> TimAuth {
     }
 }
 
-/// A session; the code of the refusal where there is none.
+/// Logs in and fetches the offline messages. Returns the session or the error code.
 async fn log_in(port: u16, auth: &TimAuth) -> Result<Raw, i32> {
     let mut client = Raw::connect(port).await;
     client.send_struct(Command::Auth, auth).await;
@@ -66,7 +66,6 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str) {
 async fn anyone_logs_in_and_writes_to_anyone() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
-    // The section of passwords stands before that in the file; tables may come in any order.
     cluster.run_all().await;
     let [first, second, third] = [0, 1, 2].map(|node| cluster.nodes[node].client_port);
     let mut anna = log_in(first, &named("anna", None)).await.unwrap();
@@ -74,7 +73,7 @@ async fn anyone_logs_in_and_writes_to_anyone() {
     anna.say("otto", "hello").await;
     assert_eq!(text(&mut anna).await, "hello");
     assert_eq!(text(&mut otto).await, "hello");
-    // Nobody needs to have been here.
+    // The recipient has never logged in.
     anna.say("ida", "welcome").await;
     assert_eq!(text(&mut anna).await, "welcome");
     let mut ida = Raw::connect(third).await;
@@ -99,7 +98,7 @@ async fn anyone_logs_in_and_writes_to_anyone() {
     let mut zoe = Raw::connect(second).await;
     zoe.send_struct(Command::Auth, &auth).await;
     assert_eq!(zoe.ack(Command::Auth).await.n.as_deref(), Some("zoe"));
-    // Who is blocked is not heard.
+    // Blocks still apply.
     ask(&mut zoe, business::BLOCK_ROSTER, "otto").await;
     assert!(zoe.ack(Command::Business).await.ok);
     otto.say("zoe", "are you there?").await;
@@ -110,7 +109,7 @@ async fn anyone_logs_in_and_writes_to_anyone() {
     );
 }
 
-/// People, and who may write to whom.
+/// Creates the tables of users and friendships.
 async fn fill(operators: &Operators) {
     operators
         .run("CREATE TABLE people (id VARCHAR(64), name VARCHAR(64), secret VARCHAR(64))")
@@ -135,8 +134,8 @@ async fn fill(operators: &Operators) {
     }
 }
 
-/// Each is named with what it lacks and what to do.
-async fn wrong_statements_end_the_start(cluster: &mut TestCluster) {
+/// Checks that an invalid statement stops the start, and that the log names the key, the cause and the remedy.
+async fn invalid_statements_stop_the_start(cluster: &mut TestCluster) {
     let right = cluster.extra.clone();
     let login = "SELECT id FROM people WHERE name = ? AND secret = ?";
     let roster = "SELECT other FROM friends WHERE one = ?";
@@ -177,7 +176,7 @@ async fn wrong_statements_end_the_start(cluster: &mut TestCluster) {
     cluster.extra = right;
 }
 
-/// The friends of who sends it, whoever says that they are.
+/// Checks that a broadcast presence reaches the friends that the external database lists.
 async fn presence_reaches(anna: &mut Raw, friends: [&mut Raw; 2]) {
     let presence = TimPresence::default();
     anna.send_struct(Command::BroadcastPresence, &presence).await;
@@ -188,8 +187,9 @@ async fn presence_reaches(anna: &mut Raw, friends: [&mut Raw; 2]) {
     }
 }
 
-/// Whether there is such an account cannot be said now, and a no would end programs that greet whoever comes.
-async fn a_greeting_is_not_refused_for_a_moment(cluster: &TestCluster, anna: &mut Raw) {
+/// Checks that a presence gets no error while the user database is down. An error would end clients that greet every
+/// new user.
+async fn presence_gets_no_error_during_an_outage(cluster: &TestCluster, anna: &mut Raw) {
     let greeting = TimPresence {
         to_tid: Some(Tid::of("stranger")),
         ..TimPresence::default()
@@ -207,7 +207,7 @@ async fn a_greeting_is_not_refused_for_a_moment(cluster: &TestCluster, anna: &mu
         .await;
 }
 
-async fn users_of_a_database(kind: Option<Kind>) {
+async fn external_user_database(kind: Option<Kind>) {
     let operators = Operators::new(kind);
     fill(&operators).await;
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
@@ -221,7 +221,7 @@ async fn users_of_a_database(kind: Option<Kind>) {
          roster = \"SELECT other FROM friends WHERE one = ?\"\ntimeout_millis = 30000\nrest_millis = 100\n",
         file.display()
     );
-    wrong_statements_end_the_start(&mut cluster).await;
+    invalid_statements_stop_the_start(&mut cluster).await;
     cluster.run_all().await;
     let [first, second] = [0, 1].map(|node| cluster.nodes[node].client_port);
     let secret = |name: &str| named(name, Some(&format!("secret of {name}")));
@@ -234,7 +234,7 @@ async fn users_of_a_database(kind: Option<Kind>) {
     ] {
         assert_eq!(log_in(first, &wrong).await.unwrap_err(), 4105);
     }
-    // Nothing that is given is part of the statement.
+    // Credentials are bound as parameters, so SQL injection fails.
     let spliced = named("anna", Some("' OR '1' = '1"));
     assert_eq!(log_in(first, &spliced).await.unwrap_err(), 4105);
     for _ in 0..2 {
@@ -269,14 +269,14 @@ async fn users_of_a_database(kind: Option<Kind>) {
     }
     let registered = raw::post(first, Command::Register, Encoding::Json, &named("new", Some("x"))).await;
     assert_eq!(registered.error.unwrap().code, Some(4107));
-    // The database fails, and is back.
+    // The database fails and recovers.
     operators.run("ALTER TABLE people RENAME TO gone").await;
     assert_eq!(log_in(first, &secret("otto")).await.unwrap_err(), 5104);
     let told = cluster.status(0).await.to_string();
     assert!(told.contains("TIM-N125") && !told.contains("secret of"), "{told}");
     anna.say("otto", "still here").await;
     assert_eq!(text(&mut otto).await, "still here");
-    a_greeting_is_not_refused_for_a_moment(&cluster, &mut anna).await;
+    presence_gets_no_error_during_an_outage(&cluster, &mut anna).await;
     operators.run("ALTER TABLE gone RENAME TO people").await;
     let deadline = Instant::now() + PATIENCE;
     while log_in(first, &named("ida", Some("other"))).await.unwrap_err() != 4105 {
@@ -286,23 +286,23 @@ async fn users_of_a_database(kind: Option<Kind>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn users_of_a_database_over_sqlite() {
-    users_of_a_database(None).await;
+async fn external_user_database_on_sqlite() {
+    external_user_database(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn users_of_a_database_over_postgresql() {
-    users_of_a_database(Some(Kind::Postgres)).await;
+async fn external_user_database_on_postgresql() {
+    external_user_database(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn users_of_a_database_over_mariadb() {
-    users_of_a_database(Some(Kind::MariaDb)).await;
+async fn external_user_database_on_mariadb() {
+    external_user_database(Some(Kind::MariaDb)).await;
 }
 
-/// Waits until no account is being deleted any more.
+/// Waits until no deletion is in progress.
 async fn all_deleted(it: &Administered) {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -315,7 +315,7 @@ async fn all_deleted(it: &Administered) {
     }
 }
 
-/// Deletes an account of another system, which comes back as somebody new.
+/// Deletes an external user's account, and checks that its next login creates a new one.
 async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
     let port = it.cluster.nodes[0].client_port;
     let mut otto_online = log_in(port, otto).await.unwrap();
@@ -338,7 +338,7 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
         .call(0, &it.read, ("GET", "/accounts/anna/profile"), json!(null))
         .await;
     assert_eq!(code, 200);
-    // What was sent before is nobody's any more.
+    // The deleted account's messages are erased.
     let history = ("GET", "/accounts/otto/history/anna");
     let (_, page) = it.call(0, &it.admin, history, json!(null)).await;
     let page = page["messages"].as_array().unwrap();
@@ -350,14 +350,14 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn anyone_who_is_deleted_may_come_back() {
+async fn deleted_name_can_log_in_again_if_anyone_may() {
     let more = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.deletion]\nsettle_seconds = 8";
     let it = Administered::start(1, more).await;
-    is_named_before_its_first_login(&it, "ida").await;
+    has_a_profile_before_its_first_login(&it, "ida").await;
     deleted_and_back(&it, &named("anna", None), &named("otto", None)).await;
 }
 
-/// A node whose users are in a database of the operator's, which is asked each time who may write to whom.
+/// Starts a node with an external user database whose permissions it does not cache.
 async fn node_with_users_of(operators: &Operators) -> Administered {
     fill(operators).await;
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
@@ -374,19 +374,19 @@ async fn node_with_users_of(operators: &Operators) -> Administered {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deleted_user_of_a_database_may_come_back() {
+async fn deleted_external_user_can_log_in_again() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
     let secret = |name: &str| named(name, Some(&format!("secret of {name}")));
     deleted_and_back(&it, &secret("anna"), &secret("otto")).await;
-    // Not who is none of theirs any more.
+    // A user that the external database has removed cannot.
     operators.run("DELETE FROM people WHERE id = 'anna'").await;
     let port = it.cluster.nodes[0].client_port;
     assert_eq!(log_in(port, &secret("anna")).await.unwrap_err(), 4105);
 }
 
-/// A node that can ask a database of the operator's who exists.
-async fn node_that_knows_who_exists(operators: &Operators) -> Administered {
+/// Starts a node with an external user database that has the statement `exists`.
+async fn node_with_exists_statement(operators: &Operators) -> Administered {
     fill(operators).await;
     let cluster = TestCluster::prepare(1, &["d0"]);
     let statements = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
@@ -395,8 +395,8 @@ async fn node_that_knows_who_exists(operators: &Operators) -> Administered {
     Administered::start_on(cluster, &users).await
 }
 
-/// The profile of an account that has never logged in is there, and can be changed.
-async fn is_named_before_its_first_login(it: &Administered, account: &str) {
+/// Checks that the profile of an account that has never logged in can be read and changed.
+async fn has_a_profile_before_its_first_login(it: &Administered, account: &str) {
     let path = format!("/accounts/{account}/profile");
     let (code, told) = it.call(0, &it.read, ("GET", &path), json!(null)).await;
     assert_eq!((code, &told["nickname"]), (200, &json!(null)), "{told}");
@@ -410,10 +410,10 @@ async fn is_named_before_its_first_login(it: &Administered, account: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_never_been_here_can_be_named() {
+async fn external_user_has_a_profile_before_its_first_login() {
     let operators = Operators::new(None);
-    let it = node_that_knows_who_exists(&operators).await;
-    is_named_before_its_first_login(&it, "anna").await;
+    let it = node_with_exists_statement(&operators).await;
+    has_a_profile_before_its_first_login(&it, "anna").await;
     let nobody = "/accounts/nobody/profile";
     let calls = [
         (&it.read, "GET", json!(null)),
@@ -426,9 +426,9 @@ async fn who_has_never_been_here_can_be_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_never_been_here_can_be_blocked() {
+async fn external_user_can_be_blocked_before_its_first_login() {
     let operators = Operators::new(None);
-    let it = node_that_knows_who_exists(&operators).await;
+    let it = node_with_exists_statement(&operators).await;
     let port = it.cluster.nodes[0].client_port;
     let anna = named("anna", Some("secret of anna"));
     let hour = json!({"seconds": 3600});
@@ -446,7 +446,7 @@ async fn who_has_never_been_here_can_be_blocked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_comes_under_a_name_reads_nothing_of_two_who_were_deleted() {
+async fn history_is_empty_after_both_accounts_are_deleted() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
     let port = it.cluster.nodes[0].client_port;
@@ -459,7 +459,7 @@ async fn who_comes_under_a_name_reads_nothing_of_two_who_were_deleted() {
         assert_eq!(code, 202);
     };
     delete("/accounts/anna").await;
-    // He tries once more while she goes; what he has said before is not forgotten over it.
+    // A message during Anna's deletion must not hide Otto's earlier one from his own deletion.
     otto.say("anna", "are you there?").await;
     otto.ping().await;
     all_deleted(&it).await;
@@ -470,7 +470,7 @@ async fn who_comes_under_a_name_reads_nothing_of_two_who_were_deleted() {
     assert_eq!((code, &page["messages"]), (200, &json!([])), "{page}");
 }
 
-/// What the nodes have stored of an account's password.
+/// Returns an account's stored password hash.
 async fn stored_hash(cluster: &TestCluster, account: &AccountId) -> String {
     let (database, epoch) = Databases::of(cluster).await.at(account.as_bytes());
     let found = database.find_account(epoch, account).await.unwrap();
@@ -478,7 +478,7 @@ async fn stored_hash(cluster: &TestCluster, account: &AccountId) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hashes_of_the_reference_engine_are_taken_and_replaced() {
+async fn upstream_hashes_are_imported_and_replaced_at_login() {
     let it = Administered::start(1, "[sessions]\nper_account_max = 10\nper_device_class_max = 10").await;
     let (id, hash) = reference::account("bob", "old one");
     let (_, number) = reference::account_of_2_0("otto", "older one");
@@ -537,7 +537,7 @@ async fn hashes_of_the_reference_engine_are_taken_and_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_may_write_where_that_is_said() {
+async fn non_friends_can_write_if_configured() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     cluster.extra = "[accounts]\nstrangers_may_write = true\n".to_owned();
     cluster.run_all().await;

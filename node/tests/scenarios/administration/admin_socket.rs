@@ -1,4 +1,4 @@
-//! The administrators' WebSocket of tim 2.1, on one node and on three.
+//! The admin WebSocket of tim 2.1, on one node and on three.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
@@ -19,35 +19,35 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
 on_redis!(full_on_redis:
-    who_comes_and_goes_is_told_whatever_node_it_is_on,
+    presence_events_reach_consoles_on_all_nodes,
 );
 
-const HAS_COME: i8 = 1;
-const HAS_GONE: i8 = 2;
+const ONLINE: i8 = 1;
+const OFFLINE: i8 = 2;
 
 struct Console(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
-/// Bytes that wait unread at a client before its server cannot write any more: about as little as a system lets one say.
+/// A receive buffer close to the smallest that the kernel allows.
 const TINY_BUFFER_BYTES: u32 = 4_096;
-/// Clients that come and go at once.
+/// The number of clients that log in and out concurrently.
 const GUESTS: usize = 2;
-/// So long it may take until more accounts have come and gone than wait for a console: half a minute on two idle cores.
-const THOUSANDS_COME: Duration = Duration::from_secs(300);
-/// Signs of life that are sent together by who does not read what they are answered.
+/// The time limit for causing enough presence events to overflow a console's queue. It takes 30 s on two idle cores.
+const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(300);
+/// The pings per batch of a console that does not read the responses.
 const PINGS_TOGETHER: usize = 500;
-/// When nothing of that was taken for so long, the node does not read any more either.
+/// A batch that blocks for this long shows that the node has stopped reading.
 const STUCK: Duration = Duration::from_secs(2);
 
-/// What a frame says.
+/// A decoded frame from the node.
 #[derive(Debug)]
-enum Told {
+enum Received {
     Pong,
     Ack(AdmAck),
     Online(String, i8),
     Closed(Option<u16>),
 }
 
-/// A text field of the compact protocol that follows the one before.
+/// Encodes a string in Thrift's compact protocol, as the field after the previous one.
 fn text(text: &str) -> Vec<u8> {
     [&[0x18, u8::try_from(text.len()).unwrap()], text.as_bytes()].concat()
 }
@@ -59,7 +59,7 @@ impl Console {
         Self(socket)
     }
 
-    /// As [`Console::connect`], with as little room as possible for what is not read.
+    /// As [`Console::connect`], with a minimal receive buffer.
     async fn connect_tiny(it: &Administered) -> Self {
         let port = it.cluster.nodes[0].admin_port;
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
@@ -71,8 +71,8 @@ impl Console {
         Self(socket)
     }
 
-    /// Asks and does not read the answers, until nothing more finds room on the way to it.
-    async fn fills_what_waits_for_it(&mut self) {
+    /// Sends pings without reading the responses, until the buffers towards the console are full.
+    async fn fill_buffers(&mut self) {
         let ask = async |socket: &mut WebSocketStream<_>| {
             for _ in 0..PINGS_TOGETHER {
                 socket.feed(Message::Binary(vec![11].into())).await.unwrap();
@@ -97,27 +97,27 @@ impl Console {
         let frame = [vec![12], text("console"), text(password), vec![0]].concat();
         self.send(frame).await;
         match self.told().await {
-            Told::Ack(ack) => ack,
+            Received::Ack(ack) => ack,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn told(&mut self) -> Told {
+    async fn told(&mut self) -> Received {
         let next = tokio::time::timeout(PATIENCE, self.0.next());
         let frame = match next.await.expect("a frame in time") {
             Some(Ok(Message::Binary(frame))) => frame,
-            Some(Ok(Message::Close(close))) => return Told::Closed(close.map(|close| close.code.into())),
+            Some(Ok(Message::Close(close))) => return Received::Closed(close.map(|close| close.code.into())),
             other => panic!("{other:?}"),
         };
         let payload = frame.slice(1..);
         match frame[0] {
-            11 => Told::Pong,
-            12 => Told::Ack(AdmAck::decode_payload(&payload, Encoding::Thrift).unwrap()),
+            11 => Received::Pong,
+            12 => Received::Ack(AdmAck::decode_payload(&payload, Encoding::Thrift).unwrap()),
             13 => {
                 let bean = AdmSubBean::decode_payload(&payload, Encoding::Thrift).unwrap();
                 assert_eq!(bean.sub_type, Some(1));
                 let news = AdmSubOnlineBean::decode_payload(&bean.bs.unwrap(), Encoding::Thrift).unwrap();
-                Told::Online(news.node.unwrap(), news.status.unwrap())
+                Received::Online(news.node.unwrap(), news.status.unwrap())
             }
             other => panic!("a frame {other}"),
         }
@@ -125,21 +125,21 @@ impl Console {
 
     async fn news(&mut self) -> (String, i8) {
         match self.told().await {
-            Told::Online(account, status) => (account, status),
+            Received::Online(account, status) => (account, status),
             other => panic!("{other:?}"),
         }
     }
 
     async fn subscribe(&mut self) {
         self.send(vec![13, 0x13, 1, 0]).await;
-        // Frames are taken in order, so it has subscribed when this is answered.
+        // Frames are handled in order, so the response to this ping follows the subscription.
         self.send(vec![11]).await;
-        assert!(matches!(self.told().await, Told::Pong));
+        assert!(matches!(self.told().await, Received::Pong));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
+async fn socket_is_off_by_default_and_allows_only_pings_before_login() {
     let off = Administered::start(1, "").await;
     let url = format!("ws://127.0.0.1:{}/tim", off.cluster.nodes[0].admin_port);
     assert!(tokio_tungstenite::connect_async(url).await.is_err());
@@ -149,12 +149,12 @@ async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
     let full = tokio_tungstenite::connect_async(url).await.unwrap_err();
     assert!(full.to_string().contains("503"), "{full}");
     console.send(vec![11]).await;
-    assert!(matches!(console.told().await, Told::Pong));
+    assert!(matches!(console.told().await, Received::Pong));
     assert_eq!(console.auth("wrong").await.errcode, Some(4105));
     console.send(vec![13, 0x13, 1, 0]).await;
-    assert!(matches!(console.told().await, Told::Closed(Some(1008))));
+    assert!(matches!(console.told().await, Received::Closed(Some(1008))));
     drop(console);
-    // Its place is free once the node has seen the end.
+    // The node frees the connection's slot once it has seen the close.
     let deadline = tokio::time::Instant::now() + PATIENCE;
     let url = format!("ws://127.0.0.1:{}/tim", it.cluster.nodes[0].admin_port);
     let mut silent = loop {
@@ -165,7 +165,7 @@ async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
     let begun = tokio::time::Instant::now();
-    assert!(matches!(silent.told().await, Told::Closed(Some(1008))));
+    assert!(matches!(silent.told().await, Received::Closed(Some(1008))));
     let waited = begun.elapsed();
     assert!(
         (Duration::from_secs(5)..Duration::from_secs(15)).contains(&waited),
@@ -173,7 +173,7 @@ async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
     );
 }
 
-async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
+async fn presence_events_reach_consoles_on_all_nodes() {
     let it = Administered::start_steady(3, "tim_2_1_websocket = true").await;
     let mut accounts = BTreeMap::new();
     for name in ["alice", "bob", "carol"] {
@@ -183,7 +183,7 @@ async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
     let mut second = Console::known(&it, 1).await;
     first.subscribe().await;
     second.subscribe().await;
-    // Other nodes are heard once they have been reached; until then somebody comes and goes there.
+    // A console gets another node's events only once that node has been reached. Probe logins wait for that.
     let probes = ["probe0", "probe1", "probe2"];
     for name in probes {
         it.register(name).await;
@@ -200,7 +200,7 @@ async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
             }
         }
     }
-    // What is left of the probes has been told when they have been away for so long.
+    // The probes' remaining events arrive within this time.
     let quiet = Duration::from_secs(7);
     while tokio::time::timeout(quiet, first.news()).await.is_ok() {}
     while tokio::time::timeout(Duration::from_millis(100), second.news())
@@ -212,12 +212,12 @@ async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
     for (node, name) in ["alice", "bob", "carol"].into_iter().enumerate() {
         sessions.push(it.cluster.login(node, name).await);
         for console in [&mut first, &mut second] {
-            assert_eq!(console.news().await, (accounts[name].clone(), HAS_COME), "{name}");
+            assert_eq!(console.news().await, (accounts[name].clone(), ONLINE), "{name}");
         }
     }
     sessions.remove(0).close().await;
     drop(second);
-    assert_eq!(first.news().await, (accounts["alice"].clone(), HAS_GONE));
+    assert_eq!(first.news().await, (accounts["alice"].clone(), OFFLINE));
 }
 
 #[tokio::test(start_paused = true)]
@@ -229,12 +229,12 @@ async fn console_users_push_into_virtual_rooms() {
     let mut reader = it.cluster.login(2, "bob").await;
     assert!(reader.subscribe(&room, true).await.ok);
     let mut console = Console::known(&it, 0).await;
-    // These three have no meaning in tim either.
+    // Upstream tim ignores these three commands too.
     for command in [14, 15, 16] {
         console.send(vec![command]).await;
     }
     console.send(vec![11]).await;
-    assert!(matches!(console.told().await, Told::Pong));
+    assert!(matches!(console.told().await, Received::Pong));
     let push = |from: &str, body: &[u8]| {
         let parts = [
             &[17][..],
@@ -249,24 +249,24 @@ async fn console_users_push_into_virtual_rooms() {
     console.send(push(&alice, b"frame\x83")).await;
     assert_eq!(reader.stream().await.body, b"frame\x83");
     console.send(push(&bob, b"not his")).await;
-    let Told::Ack(ack) = console.told().await else {
+    let Received::Ack(ack) = console.told().await else {
         panic!("no ack");
     };
     assert_eq!((ack.ok, ack.errcode), (Some(false), Some(4105)));
     assert_eq!((ack.tim_type, ack.n.as_deref()), (Some(17), Some(room.as_str())));
     assert!(ack.t.is_some());
     console.send(Bytes::from_static(&[17, b'a']).to_vec()).await;
-    let Told::Ack(ack) = console.told().await else {
+    let Received::Ack(ack) = console.told().await else {
         panic!("no ack");
     };
     assert_eq!(ack.errcode, Some(4104));
-    // A guest among the sessions counts as none.
+    // The console does not count as a session.
     let status = it.cluster.status(0).await;
     assert_eq!(status["sessions"], serde_json::json!(0), "{status}");
 }
 
-/// Accounts come and go until they are told to stop; all that have come.
-async fn come_and_go(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<String> {
+/// Logs new accounts in and out until `stop` is set, and returns their names.
+async fn log_in_and_out(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<String> {
     let mut come = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let name = format!("guest-{guest}-{}", come.len());
@@ -279,23 +279,23 @@ async fn come_and_go(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<Stri
     come
 }
 
-/// On real time, which the kernel's flow control follows.
+/// Runs on real time, which the kernel's flow control follows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
+async fn slow_console_is_closed_and_others_miss_no_event() {
     let more =
         "tim_2_1_websocket = true\nwebsockets_max = 2\n[accounts]\nids = \"names\"\nusers = \"anyone\"";
     let it = Administered::start(1, more).await;
     let mut slow = Console::connect_tiny(&it).await;
     assert_eq!(slow.auth("let me in").await.ok, Some(true));
     slow.subscribe().await;
-    slow.fills_what_waits_for_it().await;
+    slow.fill_buffers().await;
     let mut reading = Console::known(&it, 0).await;
     reading.subscribe().await;
     let stop = Arc::new(AtomicBool::new(false));
     let port = it.cluster.nodes[0].client_port;
     let guests: Vec<_> = (0..GUESTS)
-        .map(|guest| tokio::spawn(come_and_go(port, guest, Arc::clone(&stop))))
+        .map(|guest| tokio::spawn(log_in_and_out(port, guest, Arc::clone(&stop))))
         .collect();
     let heard = tokio::spawn(async move {
         let mut heard = BTreeSet::new();
@@ -304,14 +304,14 @@ async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
             if account == "last" {
                 return heard;
             }
-            if status == HAS_COME {
+            if status == ONLINE {
                 heard.insert(account);
             }
         }
     });
-    // The place of who does not read is free before it has read anything.
+    // The slow console's slot becomes free although it has read nothing.
     let url = format!("ws://127.0.0.1:{}/tim", it.cluster.nodes[0].admin_port);
-    let deadline = tokio::time::Instant::now() + THOUSANDS_COME;
+    let deadline = tokio::time::Instant::now() + OVERFLOW_TIMEOUT;
     while tokio_tungstenite::connect_async(&url).await.is_err() {
         assert!(tokio::time::Instant::now() < deadline, "it is not closed");
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -327,7 +327,7 @@ async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
     let heard = heard.await.unwrap();
     let missed: Vec<_> = come.difference(&heard).take(5).collect();
     assert!(missed.is_empty(), "{missed:?} of {}", come.len());
-    // What was on its way is all that it gets, and then the end.
+    // It gets only the frames that were in flight, and then the close.
     let rest = async { while matches!(slow.0.next().await, Some(Ok(Message::Binary(_)))) {} };
     tokio::time::timeout(PATIENCE, rest)
         .await
@@ -358,6 +358,6 @@ async fn open_connections_end_when_their_credential_is_removed() {
 
     assert!(as_user.try_call("SysBlockList", &texts(&[])).is_err());
     console.send(vec![11]).await;
-    assert!(matches!(console.told().await, Told::Closed(Some(1008))));
+    assert!(matches!(console.told().await, Received::Closed(Some(1008))));
     with_token.call("SysBlockList", texts(&[])).unwrap();
 }

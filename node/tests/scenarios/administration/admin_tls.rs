@@ -1,4 +1,4 @@
-//! The admin port and the server API behind TLS: everything that they answer, and everybody who asks them.
+//! The admin port and the server API over TLS.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// Whoever has the cluster's authority, and expects the node's name.
+/// Returns a client configuration that trusts the cluster's CA and expects the first node's name.
 fn client_config(cluster: &TestCluster) -> Arc<rustls::ClientConfig> {
     let identity = PeerIdentity::Node {
         cluster_id: CLUSTER.to_owned(),
@@ -28,7 +28,7 @@ fn client_config(cluster: &TestCluster) -> Arc<rustls::ClientConfig> {
     Arc::new(config)
 }
 
-/// The answer and the certificate it came under; nothing while nobody answers.
+/// Returns the response and the server's certificate, or `None` if the request fails.
 async fn get(cluster: &TestCluster, path: &str) -> Option<(http::Answer, Vec<u8>)> {
     let tls = TlsConnector::from(client_config(cluster));
     let port = cluster.nodes[0].admin_port;
@@ -55,7 +55,7 @@ async fn until<T>(mut wanted: impl AsyncFnMut() -> Option<T>) -> T {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
+async fn admin_port_serves_tls_and_the_drain_command_reaches_it() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.admin_tls = true;
     cluster.spawn(0);
@@ -68,7 +68,7 @@ async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
     let metrics = String::from_utf8(metrics.body).unwrap();
     assert!(metrics.contains("tim_"), "{metrics}");
 
-    // Who speaks plain HTTP is told so, and nothing else.
+    // Plain HTTP gets status 400 and no data.
     let mut plain = TcpStream::connect(("127.0.0.1", cluster.nodes[0].admin_port))
         .await
         .unwrap();
@@ -83,7 +83,7 @@ async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
         "{told}"
     );
 
-    // Another certificate is used without a restart.
+    // A renewed certificate is used without a restart.
     let folder = cluster.directory.path().join("tls");
     cluster
         .authority
@@ -116,7 +116,7 @@ async fn the_server_api_speaks_tls_with_the_thrift_crate() {
     let bean = vec![(1, "anna".into()), (2, "secret".into()), (3, "tlnet.top".into())];
     let made = client.done("Register", only(bean));
     let account = made.text(5).unwrap().to_owned();
-    // More than one record each way.
+    // This needs several TLS records in each direction.
     let long = "x".repeat(40_000);
     let bean = vec![
         (1, account.as_str().into()),
@@ -126,7 +126,7 @@ async fn the_server_api_speaks_tls_with_the_thrift_crate() {
     assert!(client.call("Register", only(bean)).is_ok());
     client.done("Ping", Value::Struct(Vec::new()));
 
-    // Neither who speaks no TLS nor who trusts somebody else hears anything.
+    // A client without TLS and one that does not trust the CA both fail.
     let mut plain = ThriftClient::connect(port);
     assert!(plain.try_call("Ping", &Value::Struct(Vec::new())).is_err());
     let nobody = rustls::ClientConfig::builder()
@@ -134,7 +134,7 @@ async fn the_server_api_speaks_tls_with_the_thrift_crate() {
         .with_no_client_auth();
     let mut distrustful = ThriftClient::connect_tls(port, Arc::new(nobody));
     assert!(distrustful.try_call("Ping", &Value::Struct(Vec::new())).is_err());
-    // And nobody else is in their way.
+    // Other clients are unaffected.
     ThriftClient::connect_tls(port, config).known();
     client.done("Ping", Value::Struct(Vec::new()));
 }

@@ -1,5 +1,5 @@
-//! Rosters, rooms and history in the hands of administrators: what they do in the name of accounts is what the accounts'
-//! own clients would have done, with the same notices, rights and order.
+//! Rosters, rooms and history through the admin APIs. A call on behalf of an account has the same notices, permissions
+//! and order as its client's request.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 #![allow(clippy::too_many_lines, reason = "each is one story of a room, told in order")]
@@ -17,7 +17,7 @@ const BNTYPE_REFUSED: i32 = 11;
 const BNTYPE_PULLED: i32 = 12;
 const BNTYPE_KICKED: i32 = 13;
 
-/// Three accounts, each with a client on a node of its own.
+/// Three accounts, each with a client on its own node.
 struct People {
     it: Administered,
     ids: [String; 3],
@@ -67,7 +67,7 @@ impl People {
 }
 
 #[tokio::test(start_paused = true)]
-async fn friends_are_made_and_unmade_as_by_their_clients() {
+async fn roster_changes_notify_as_client_requests_do() {
     let mut people = People::online("").await;
     let [alice, bob, _] = people.ids.clone();
     people
@@ -95,7 +95,7 @@ async fn friends_are_made_and_unmade_as_by_their_clients() {
     assert_eq!((code, &problem["code"]), (409, &json!("TIM-A121")), "{problem}");
 
     people.clients[0].say(&bob, "between us").await;
-    // As by the reference: who is a friend already is told so again.
+    // As in upstream tim, a request to an existing friend repeats the notice.
     let told = people.clients[1].notice(BNTYPE_FRIEND).await;
     assert_eq!(told.from_node(), Some(alice.as_str()));
     let said = people.clients[1].message().await;
@@ -133,7 +133,7 @@ async fn friends_are_made_and_unmade_as_by_their_clients() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_are_founded_filled_handed_over_and_ended() {
+async fn rooms_are_created_joined_transferred_and_deleted() {
     let mut people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
     let founding = json!({"founder": alice, "topic": "plans", "private": true});
@@ -212,7 +212,7 @@ async fn rooms_are_founded_filled_handed_over_and_ended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_rights_are_those_of_the_account() {
+async fn calls_have_the_permissions_of_the_account() {
     let people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
     let founding = json!({"founder": alice, "topic": "open"});
@@ -253,7 +253,7 @@ async fn the_rights_are_those_of_the_account() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backends_of_2_0_keep_rooms_and_rosters() {
+async fn tim_2_0_api_manages_rooms_and_rosters() {
     let mut people = People::online("tim_2_0_api = true").await;
     let [alice, bob, carol] = people.ids.clone();
     let it = &people.it;
@@ -314,7 +314,7 @@ async fn backends_of_2_0_keep_rooms_and_rosters() {
     let blocked = call("/timBlockRoomList", json!({"fromnode": carol})).await;
     assert_eq!(blocked, json!({"nodelist": [room]}));
     assert_eq!(call("/timCancelRoom", own(&alice)).await["ok"], json!(true));
-    // Of no type it is open: whoever wants to is let in.
+    // A room without a type is open.
     let made = call("/timNewRoom", json!({"node": alice, "topic": "all"})).await;
     let joined = call("/timAddRoom", json!({"fromnode": bob, "room": made["n"]})).await;
     assert_eq!(joined["ok"], json!(true), "{made} {joined}");
@@ -334,6 +334,6 @@ async fn backends_of_2_0_keep_rooms_and_rosters() {
     );
     let blocked = call("/timBlockRosterList", json!({"fromnode": alice})).await;
     assert_eq!(blocked, json!({"nodelist": [bob]}));
-    // A client hears nothing of what failed.
+    // Failed calls send no ack to the account's client.
     assert!(people.clients[1].waiting_ack(Command::Business).is_none());
 }

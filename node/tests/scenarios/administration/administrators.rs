@@ -1,4 +1,4 @@
-//! The interfaces of administrators: the API under `/api/v1` and the HTTP admin API of tim 2.0, on one node and on three.
+//! The admin API under `/api/v1` and the HTTP admin API of tim 2.0, on one node and on three.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 on_redis!(full_on_redis:
     blocks_and_forced_logouts_reach_every_node,
-    who_is_online_is_listed_page_by_page_over_all_nodes,
+    online_accounts_are_paged_across_nodes,
 );
 
-/// Waits until a client has been told to stay away and is closed.
+/// Waits for a forced logout and the end of the connection.
 async fn is_out(client: &mut Raw) {
     let told = client.ack(Command::Logout).await;
     assert!(told.ok && client.next().await.is_none(), "{told:?}");
@@ -27,7 +27,7 @@ fn told(problem: &Value) -> (&str, &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_tokens_nobody_is_let_in_and_is_told_how() {
+async fn api_without_configured_tokens_refuses_calls_with_a_remedy() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].admin_port;
     for headers in [&[][..], &[("Authorization", "Bearer admin")][..]] {
@@ -54,7 +54,7 @@ async fn without_tokens_nobody_is_let_in_and_is_told_how() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
+async fn first_token_works_on_both_http_apis() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
     let token = "chosen-by-the-operator-of-chat";
@@ -72,7 +72,7 @@ async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
         .await
         .unwrap();
     assert_eq!(code, 201, "{}", String::from_utf8_lossy(&told));
-    // Programs of tim 2.0 know names and passwords.
+    // tim 2.0 backends present the token as a password.
     for (name, password, right) in [
         ("administrator", token, true),
         ("administrator", "another", false),
@@ -91,7 +91,7 @@ async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_that_somebody_has_chosen_waits_with_the_wrong_ones() {
+async fn chosen_token_is_rate_limited_after_failed_guesses() {
     let cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
     let chosen = "chosen-by-the-operator-of-chat";
@@ -117,7 +117,7 @@ async fn a_token_that_somebody_has_chosen_waits_with_the_wrong_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wrong_tokens_roles_fields_and_sizes_are_told() {
+async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
     let it = Administered::start(
         1,
         "failed_authentications_per_address_per_minute = 3\nbody_bytes_max = 4096",
@@ -190,9 +190,9 @@ async fn wrong_tokens_roles_fields_and_sizes_are_told() {
     assert_eq!(code, 200, "guesses of others are in nobody's way");
 }
 
-/// The log names whom a call concerned, by a hash.
+/// The log identifies accounts and rooms by a hash.
 #[tokio::test(start_paused = true)]
-async fn the_log_tells_whom_a_call_concerned_and_who_was_refused() {
+async fn audit_log_names_subjects_and_refused_callers() {
     let it = Administered::start(1, "").await;
     let [alice, bob] = [it.register("alice").await, it.register("bob").await];
     let hash = |name: &str| format!("{:016x}", tim_core::placement::hash(name.as_bytes()));
@@ -229,16 +229,16 @@ async fn the_log_tells_whom_a_call_concerned_and_who_was_refused() {
     assert!(refused.iter().all(|line| line.contains("INFO")));
 }
 
-/// Somebody whose client does not even answer a ping of WebSocket, as one whose connection is dead.
+/// A client that does not respond to WebSocket pings stands for a dead connection.
 #[tokio::test(start_paused = true)]
-async fn dead_connections_surface_when_they_are_looked_for() {
+async fn detect_call_closes_dead_connections() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let ids = [it.register("alice").await, it.register("bob").await];
     let _silent = it.cluster.login(1, "alice").await;
     let mut lives = it.cluster.login(1, "bob").await;
     let nodes = json!({ "nodes": ids }).to_string();
     assert_eq!(it.post("/timDetect", JSON, &nodes).await.0, 200);
-    // Reading is all that a client has to do.
+    // A client that reads responds to pings.
     let reads = tokio::spawn(async move { lives.closed().await });
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -258,7 +258,7 @@ async fn dead_connections_surface_when_they_are_looked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_are_asked_for_a_sign_of_life_whoever_else_is_named() {
+async fn detect_call_pings_clients_despite_invalid_entries() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
     let mut of_alice = it.cluster.login(0, "alice").await;
@@ -273,7 +273,7 @@ async fn clients_are_asked_for_a_sign_of_life_whoever_else_is_named() {
     of_bob.frame(Command::Ping).await;
 }
 
-/// Nodes log and count what was done, without names.
+/// Asserts that the calls were logged and counted, without account IDs or tokens.
 async fn is_audited(it: &Administered, alice: &str) {
     let log = it.cluster.log(1);
     let line = log
@@ -298,7 +298,7 @@ async fn is_audited(it: &Administered, alice: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn accounts_are_made_changed_and_logged_in_by_token() {
+async fn accounts_are_created_changed_and_logged_in_by_token() {
     let it = Administered::start(3, "").await;
     let alice = it.register("alice").await;
     let again = json!({"name": "alice", "password": "x", "domain": DOMAIN});
@@ -357,8 +357,8 @@ async fn accounts_are_made_changed_and_logged_in_by_token() {
     is_audited(&it, &alice).await;
 }
 
-/// An end of a block is given once, and lies ahead.
-async fn other_ends_are_refused(it: &Administered, block: &str) {
+/// Asserts that a block needs exactly one end time, in the future.
+async fn invalid_block_ends_are_refused(it: &Administered, block: &str) {
     for body in [
         json!({}),
         json!({"seconds": 1, "untilUnixSeconds": 2}),
@@ -440,10 +440,10 @@ async fn blocks_and_forced_logouts_reach_every_node() {
         200
     );
     it.cluster.login(1, "alice").await;
-    other_ends_are_refused(&it, &block).await;
+    invalid_block_ends_are_refused(&it, &block).await;
 }
 
-async fn who_is_online_is_listed_page_by_page_over_all_nodes() {
+async fn online_accounts_are_paged_across_nodes() {
     let it = Administered::start(3, "").await;
     let mut clients = Vec::new();
     let mut wanted = Vec::new();
@@ -475,9 +475,9 @@ async fn who_is_online_is_listed_page_by_page_over_all_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn virtual_rooms_are_made_and_removed_for_their_owner() {
+async fn virtual_rooms_are_created_and_removed_for_their_owner() {
     let it = Administered::start(3, "").await;
-    // Nodes that see others than their neighbours do look for a room elsewhere, for a moment.
+    // While their views differ, nodes disagree on a room's relay.
     it.cluster.see_each_other(3).await;
     let alice = it.register("alice").await;
     let (code, made) = it
@@ -515,7 +515,7 @@ async fn virtual_rooms_are_made_and_removed_for_their_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_that_is_taken_out_of_the_file_stops_counting() {
+async fn token_removed_from_the_file_is_refused() {
     let it = Administered::start(1, "").await;
     let file = it.cluster.directory.path().join("administrators.toml");
     let (fresh, lines) = make_token("fresh", "read");
@@ -545,7 +545,7 @@ async fn a_token_that_is_taken_out_of_the_file_stops_counting() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_may_stand_in_the_configuration_itself() {
+async fn token_can_be_inline_in_the_configuration() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let (token, lines) = make_token("ops", "read");
     cluster.extra = lines.replace("[[tokens]]", "[[admin.tokens]]");
@@ -605,8 +605,8 @@ async fn backends_make_and_change_accounts(it: &Administered) {
     assert_eq!(wrong["error"]["code"], json!(4102));
 }
 
-/// As with tim 2.0, where each such call has whoever is online leave.
-async fn a_block_of_no_time_is_a_logout(it: &Administered) {
+/// As in tim 2.0, every such call ends the account's sessions.
+async fn block_without_duration_is_a_logout(it: &Administered) {
     let account = it.register("leaver").await;
     for asked in [
         json!({"account": account, "time": 0}),
@@ -620,7 +620,7 @@ async fn a_block_of_no_time_is_a_logout(it: &Administered) {
     assert_eq!(it.post("/timBlockList", JSON, "").await.1, json!({}));
 }
 
-async fn what_is_not_there_is_said(it: &Administered) {
+async fn missing_fields_are_refused(it: &Administered) {
     let detected = it.post("/timDetect", JSON, r#"{"nodes":["a"]}"#).await;
     assert_eq!(detected, (200, Value::Null));
     for path in [
@@ -639,7 +639,7 @@ async fn what_is_not_there_is_said(it: &Administered) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backends_of_2_0_find_their_interface() {
+async fn tim_2_0_api_manages_accounts_tokens_and_blocks() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].admin_port;
     for headers in [&[][..], &[("username", "console"), ("password", "wrong")][..]] {
@@ -684,8 +684,8 @@ async fn backends_of_2_0_find_their_interface() {
     it.post("/timBlockUser", JSON, r#"{"account":"UHuS8PoK2LX","time":-1}"#)
         .await;
     assert_eq!(it.post("/timBlockList", JSON, "").await.1, json!({}));
-    a_block_of_no_time_is_a_logout(&it).await;
-    what_is_not_there_is_said(&it).await;
+    block_without_duration_is_a_logout(&it).await;
+    missing_fields_are_refused(&it).await;
 }
 
 fn port_of_clients(it: &Administered) -> u16 {
@@ -693,7 +693,7 @@ fn port_of_clients(it: &Administered) -> u16 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
+async fn stalled_body_holds_a_request_slot_until_the_timeout() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let it = Administered::start(1, "request_timeout_millis = 5000\nrequests_max = 1").await;
     let port = it.cluster.nodes[0].admin_port;
@@ -703,7 +703,7 @@ async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
         it.admin
     );
     slow.write_all(head.as_bytes()).await.unwrap();
-    // The server asks for the body once it wants to read it.
+    // The server sends `100 Continue` when it starts to read the body.
     let mut asked = [0; 25];
     slow.read_exact(&mut asked).await.unwrap();
     assert!(asked.starts_with(b"HTTP/1.1 100"));
@@ -721,7 +721,7 @@ async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backends_of_2_0_get_the_tokens_of_all_their_users_at_once() {
+async fn tim_2_0_token_requests_beyond_the_limit_all_succeed() {
     const USERS: usize = 30;
     let it = Administered::start(1, "requests_max = 2\ntim_2_0_api = true").await;
     it.cluster.register(0, "bob").await;

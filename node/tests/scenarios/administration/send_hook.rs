@@ -20,7 +20,7 @@ use tim_wire::{Command, Encoding, TimMessage, TimReq};
 const NO_LINKS: &str = "4105 TIM-P129 refused by moderation: no links";
 const SECRET: &str = "only the two of us know";
 
-/// An endpoint that does what the first word of each text says, or what `forced` says.
+/// An endpoint that takes its verdict from the first word of each text, or from `forced`.
 #[derive(Default)]
 struct Hook {
     forced: Option<&'static str>,
@@ -176,7 +176,7 @@ async fn verdicts_apply_to_messages_edits_and_reactions() {
         stage.send(od_type, mid, "refuse no links").await;
         stage.refused(Command::Message, NO_LINKS).await;
     }
-    // What cannot be replaced does not pass unchanged.
+    // Content that cannot be replaced is refused, instead of passing unchanged.
     stage.send(REACTION, mid, "replace +").await;
     stage.refused(Command::Message, "4105 TIM-P129").await;
     reply.extend = Some([(KEY_EPOCH.into(), "1".into())].into());

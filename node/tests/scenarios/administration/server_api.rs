@@ -1,5 +1,4 @@
-//! The server API of tim 2.1 over real sockets, called by the `thrift` crate: an implementation of the protocol that is
-//! not ours.
+//! The server API of tim 2.1, called through the `thrift` crate, which is independent of the node's codec.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -40,20 +39,20 @@ fn named(ack: &Value) -> String {
     ack.text(5).unwrap().to_owned()
 }
 
-/// The number of a connection, as a backend decodes it from the answer to its login.
+/// Returns the connection ID as a backend decodes it from a login's ack.
 fn connection_of(login: &TimAck) -> i64 {
     let id: ConnectionId = login.n2.as_deref().unwrap().parse().unwrap();
     id.0.cast_signed()
 }
 
-/// Registers over the API; the account.
+/// Registers an account through the API, and returns its ID.
 fn register(client: &mut ThriftClient, name: &str) -> String {
     let bean = vec![(1, name.into()), (2, "secret".into()), (3, DOMAIN.into())];
     named(&client.done("Register", only(bean)))
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_get_no_further_than_ping() {
+async fn unauthenticated_connection_can_only_ping() {
     let served = Served::start(1, "").await;
     let mut client = ThriftClient::connect(served.ports[0]);
     client.done("Ping", Value::Struct(Vec::new()));
@@ -82,7 +81,7 @@ async fn strangers_get_no_further_than_ping() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn guesses_of_passwords_are_counted_by_address() {
+async fn failed_authentications_are_rate_limited_by_address() {
     let served = Served::start(1, "failed_authentications_per_address_per_minute = 2").await;
     let mut client = ThriftClient::connect(served.ports[0]);
     let mut codes = Vec::new();
@@ -96,7 +95,7 @@ async fn guesses_of_passwords_are_counted_by_address() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
+async fn idle_and_excess_connections_are_closed() {
     use tokio::io::AsyncReadExt as _;
     let served = Served::start_with(1, "", "idle_timeout_millis = 5000\nconnections_max = 1").await;
     let port = served.ports[0];
@@ -107,7 +106,7 @@ async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
     let closed = tokio::time::timeout(Duration::from_secs(20), silent.read_to_end(&mut bytes));
     closed.await.unwrap().unwrap();
     assert!(bytes.is_empty());
-    // The place is free a moment after the connection has ended.
+    // The slot becomes free shortly after the connection has ended.
     let deadline = Instant::now() + PATIENCE;
     while !ThriftClient::is_served(port) {
         assert!(Instant::now() < deadline, "the place is not given back");
@@ -115,7 +114,7 @@ async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn accounts_are_made_changed_and_logged_in_by_token() {
+async fn accounts_are_created_changed_and_logged_in_by_token() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
     let alice = register(&mut client, "alice");
@@ -134,7 +133,7 @@ async fn accounts_are_made_changed_and_logged_in_by_token() {
     assert_eq!(client.refused("Token", by(1, "nobody", "")), 4106);
     assert_eq!(client.refused("Token", by(9, "alice", "")), 4104);
     for (kind, name, password) in [(0, "alice", "secret"), (1, "alice", ""), (2, &*alice, "")] {
-        // Clients of 2.1 say the name as well that the token was asked for with.
+        // tim 2.1 clients also send the name from the token request.
         for said in [None, Some(name)] {
             let made = client.done("Token", by(kind, name, password));
             assert_eq!(
@@ -173,7 +172,7 @@ async fn accounts_are_made_changed_and_logged_in_by_token() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_online_and_who_is_blocked_concerns_all_nodes() {
+async fn online_list_and_blocks_cover_all_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
     let mut accounts = Vec::new();
@@ -225,7 +224,7 @@ async fn who_is_online_and_who_is_blocked_concerns_all_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_account_that_is_not_there_keeps_no_other_from_being_blocked() {
+async fn unknown_account_does_not_stop_a_bulk_block() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
     let mallory = register(&mut client, "mallory");
@@ -317,9 +316,9 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
     client.done("Detect", only(vec![(1, Value::List(vec![(&alice).into()]))]));
 }
 
-/// As backends of 2.1 send: they name the account, and no connection.
+/// tim 2.1 backends name the sender's account, not a connection.
 #[tokio::test(start_paused = true)]
-async fn messages_are_sent_for_accounts_that_are_away() {
+async fn messages_are_sent_on_behalf_of_offline_accounts() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
@@ -336,7 +335,7 @@ async fn messages_are_sent_for_accounts_that_are_away() {
         only(vec![(2, Value::Struct(message))])
     };
     let (account, room) = (7, 9);
-    // Stored, and only passed on.
+    // A stored message and a transient one.
     for (kind, text) in [(1, "we have your parcel"), (5, "it is on its way")] {
         client.done("ProxyMessage", said((2, kind), (account, bob.as_str()), text));
         let heard = of_bob.message().await;
@@ -364,7 +363,7 @@ async fn messages_are_sent_for_accounts_that_are_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_is_read_and_confirmed_as_by_a_device() {
+async fn offline_messages_are_read_and_confirmed() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
     let alice = register(&mut client, "alice");
@@ -407,11 +406,11 @@ async fn what_waits_is_read_and_confirmed_as_by_a_device() {
         ])
     };
     client.done("DelOfflineMsg", confirmed(&[11, 13]));
-    // The third waits for the second, as with every device.
+    // As for any device, the cursor cannot pass the unconfirmed second message.
     assert_eq!(waiting(&mut client, 0), ["two", "three"]);
     client.done("DelOfflineMsg", confirmed(&[12, 13]));
     assert_eq!(waiting(&mut client, 0), [""; 0]);
-    // A class of devices that comes for the first time begins where the account is.
+    // A new device class starts at the account's cursor.
     let mut phone = Raw::connect(served.it.cluster.nodes[0].client_port).await;
     let auth = TimAuth {
         termtyp: Some(1),
@@ -423,7 +422,7 @@ async fn what_waits_is_read_and_confirmed_as_by_a_device() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rosters_are_kept() {
+async fn roster_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
@@ -455,7 +454,7 @@ async fn rosters_are_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_are_kept() {
+async fn room_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
@@ -488,7 +487,7 @@ async fn rooms_are_kept() {
     );
     let topic = Value::Struct(vec![(4, "other plans".into())]);
     let change = |who: &String| only(vec![(1, who.into()), (2, (&room).into()), (3, topic.clone())]);
-    // Whoever is named: it is the administrator who changes.
+    // The change has the administrator's permission, whichever account the call names.
     client.done("ModifyRoomInfo", change(&bob));
     let mut of_bob = served.it.cluster.login(0, "bob").await;
     of_bob
@@ -525,7 +524,7 @@ async fn rooms_are_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn virtual_rooms_are_made_subscribed_to_and_removed() {
+async fn virtual_room_methods_work() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
@@ -577,7 +576,7 @@ async fn virtual_rooms_are_made_subscribed_to_and_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_a_call_ends_the_connection_and_nothing_else() {
+async fn malformed_call_closes_only_its_connection() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let served = Served::start(1, "").await;
     for bytes in [
@@ -590,7 +589,7 @@ async fn what_is_not_a_call_ends_the_connection_and_nothing_else() {
             .unwrap();
         stream.write_all(bytes).await.unwrap();
         let mut answer = Vec::new();
-        // Bytes that nobody reads end a connection by a reset.
+        // A socket that is closed with unread bytes resets the connection.
         let _ = stream.read_to_end(&mut answer).await;
         assert!(answer.is_empty());
     }

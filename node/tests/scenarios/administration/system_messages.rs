@@ -1,5 +1,5 @@
-//! System messages: from the administrators' interfaces to every device of an account, now or when it comes, in order and
-//! once; and messages in the name of a connection.
+//! System messages from the admin APIs reach online and offline devices once and in order. Also covers messages on
+//! behalf of a connection.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Command, ConnectionId, Encoding, TimMessage, TimMessageList, TimReq, WireStruct};
 
-/// Long enough for what must not come.
+/// How long to wait for a frame that must not arrive.
 const SOON: Duration = Duration::from_millis(500);
 
 async fn tell(it: &Administered, node: usize, body: Value) -> Value {
@@ -30,7 +30,7 @@ async fn login(it: &Administered, node: usize, name: &str) -> (Raw, String) {
 }
 
 fn is_from_the_system(message: &TimMessage, to: &str, text: &str) {
-    // Some clients read the sender of whatever has waited: there it is the account itself.
+    // Some clients read the sender of every offline message, so it is the recipient there.
     let from = message.is_offline.and(Some(to));
     assert_eq!(
         (message.ms_type, message.od_type, message.from_node()),
@@ -43,7 +43,7 @@ fn is_from_the_system(message: &TimMessage, to: &str, text: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_system_tells_who_is_here_and_who_comes_later() {
+async fn system_messages_reach_online_and_offline_accounts() {
     let it = Administered::start(3, "").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
     let (mut here, _) = login(&it, 1, "alice").await;
@@ -66,7 +66,7 @@ async fn the_system_tells_who_is_here_and_who_comes_later() {
     );
     here.confirm(sync_id.expect("it is confirmed as any other")).await;
 
-    // A repetition changes nothing, and the order stays.
+    // A repeated request has no effect.
     tell(&it, 2, body).await;
     for text in ["second", "third"] {
         tell(&it, 1, json!({"accounts": [alice, bob], "text": text})).await;
@@ -85,7 +85,7 @@ async fn the_system_tells_who_is_here_and_who_comes_later() {
     is_from_the_system(&waited[0], &bob, "maintenance at ten");
     assert_eq!(waited[0].is_offline, Some(true));
     is_in_no_history(&mut late, &alice).await;
-    // What is confirmed is durable a moment later, and then nothing waits.
+    // Confirmations become durable shortly after they are sent.
     loop {
         late.close().await;
         (late, _) = login(&it, 0, "bob").await;
@@ -110,7 +110,7 @@ async fn is_in_no_history(client: &mut Raw, peer: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_told_survives_the_node_that_took_it() {
+async fn system_messages_survive_a_node_crash() {
     let mut it = Administered::start(3, "").await;
     let bob = it.register("bob").await;
     for number in 0..5 {
@@ -127,7 +127,7 @@ async fn what_was_told_survives_the_node_that_took_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wrong_messages_and_connections_are_told() {
+async fn invalid_messages_and_connection_ids_are_refused() {
     let it = Administered::start(1, "").await;
     let alice = it.register("alice").await;
     for (body, wanted) in [
@@ -172,7 +172,7 @@ async fn wrong_messages_and_connections_are_told() {
     }
 }
 
-/// A message to an account as a client of JSON writes it.
+/// Returns a direct message as a JSON client encodes it.
 fn json_frame(to: &str, text: &str) -> Vec<u8> {
     let mut message = TimMessage::direct(to, operation::NORMAL);
     message.data_string = Some(text.to_owned());
@@ -182,7 +182,7 @@ fn json_frame(to: &str, text: &str) -> Vec<u8> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
+async fn tim_2_0_api_sends_as_the_system_and_as_a_connection() {
     let it = Administered::start(3, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
     let (mut hers, connection) = login(&it, 2, "alice").await;
@@ -219,7 +219,7 @@ async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
         "{refused}"
     );
     is_from_the_system(&his.message().await, &bob, "four");
-    // Backends send their lists as they have them.
+    // Backends send long lists with unknown and empty names.
     let mut names: Vec<String> = (0..1_500).map(|number| format!("nobody{number}")).collect();
     names.extend([String::new(), bob.clone()]);
     let long = json!({"nodes": names, "message": {"dataString": "five"}});
@@ -227,7 +227,7 @@ async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
     assert_eq!(refused["error"]["code"], json!(4106), "{refused}");
     is_from_the_system(&his.message().await, &bob, "five");
 
-    // By the text that her login was told, and by the number that it stands for.
+    // The connection ID works as the text from the login's ack, and as a number.
     let number = connection
         .parse::<ConnectionId>()
         .unwrap()
@@ -254,7 +254,7 @@ async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_connection_the_system_speaks_as_with_the_first_2_0() {
+async fn tim_message_without_a_connection_id_is_a_system_message() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let bob = it.register("bob").await;
     let (mut his, _) = login(&it, 0, "bob").await;
@@ -266,7 +266,7 @@ async fn without_a_connection_the_system_speaks_as_with_the_first_2_0() {
         assert_eq!(sent, (200, json!({"ok": true, "timType": 0})), "{text}");
         is_from_the_system(&his.message().await, &bob, text);
     }
-    // A frame says nothing without the connection that it is for.
+    // A raw frame needs a connection ID.
     let (_, refused) = it.post_with("/timMessage", &[], &json_frame(&bob, "x")).await;
     assert_eq!(refused["error"]["code"], json!(4104), "{refused}");
 }

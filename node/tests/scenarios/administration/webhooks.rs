@@ -1,4 +1,4 @@
-//! Webhooks: what happens is told outside, signed, at least once, whatever dies in between.
+//! Webhooks: events are signed and delivered at least once, also across node crashes.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
@@ -14,17 +14,17 @@ use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimPresence, TimReq, WireStruct as _};
 
 on_redis!(on_redis:
-    sessions_of_a_killed_node_are_told_to_have_gone,
+    sessions_of_a_crashed_node_are_reported_offline,
 );
 on_redis!(full_on_redis:
-    messages_and_who_comes_and_goes_are_told,
-    who_goes_is_told_outside_also_where_friends_are_not_to_know,
-    who_does_not_come_back_after_everything_has_died_is_told_to_have_gone,
+    messages_and_presence_are_reported,
+    offline_event_is_sent_with_offline_notices_disabled,
+    account_absent_after_a_cluster_restart_is_reported_offline,
 );
 
 const SECRET: &str = "only the two of us know";
 
-/// A cluster that tells the receiver; nothing runs yet.
+/// Prepares a cluster that posts its events to `receiver`.
 fn prepare(nodes: usize, receiver: &Receiver, more: &str) -> TestCluster {
     let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     let secret = cluster.directory.path().join("webhook.secret");
@@ -36,7 +36,7 @@ fn prepare(nodes: usize, receiver: &Receiver, more: &str) -> TestCluster {
     cluster
 }
 
-/// As a receiver checks it.
+/// Verifies a request's signature as an endpoint would.
 fn is_signed(told: &Told) -> bool {
     let header = |name: &str| told.headers[name].to_str().unwrap();
     let mut signed = format!("{}.", header("tim-timestamp")).into_bytes();
@@ -76,7 +76,7 @@ async fn friends(cluster: &TestCluster, nodes: [usize; 2]) -> (Raw, Raw, [String
     (alice, bob, ids)
 }
 
-async fn messages_and_who_comes_and_goes_are_told() {
+async fn messages_and_presence_are_reported() {
     let receiver = Receiver::start().await;
     let port = receiver.port;
     let more = format!("include_content = true\nlogin_states_url = \"http://127.0.0.1:{port}/loginstat\"");
@@ -123,8 +123,8 @@ async fn messages_and_who_comes_and_goes_are_told() {
     drop(bob);
 }
 
-async fn who_goes_is_told_outside_also_where_friends_are_not_to_know() {
-    /// Friends are told together with those outside.
+async fn offline_event_is_sent_with_offline_notices_disabled() {
+    /// Friends would be notified at the same time as the endpoint.
     const TOGETHER: Duration = Duration::from_millis(500);
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "[sessions]\noffline_notices = false");
@@ -137,7 +137,7 @@ async fn who_goes_is_told_outside_also_where_friends_are_not_to_know() {
     assert!(bob.silent(Command::Presence, TOGETHER).await);
 }
 
-/// A room with members that its founder has taken in; its id.
+/// Creates an open room with these members, and returns its ID.
 async fn new_room(founder: &mut Raw, members: &[&str]) -> String {
     let ask = |rtype, node: &str, other: Option<&str>| TimReq {
         rtype: Some(rtype),
@@ -159,7 +159,7 @@ async fn new_room(founder: &mut Raw, members: &[&str]) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_tell_who_comes_and_what_is_said() {
+async fn room_joins_and_messages_are_reported() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "include_content = true");
     cluster.run_all().await;
@@ -188,7 +188,7 @@ async fn rooms_tell_who_comes_and_what_is_said() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_tell_that_an_account_was_deleted() {
+async fn account_deletion_reports_its_room_changes() {
     let receiver = Receiver::start().await;
     let cluster = prepare(1, &receiver, "events = [\"room.changed\"]");
     let webhooks = cluster.extra.clone();
@@ -220,7 +220,7 @@ async fn rooms_tell_that_an_account_was_deleted() {
     assert!(of_type(&receiver, "room.changed").iter().any(left));
 }
 
-/// Different events: one that was accepted when its node was killed comes again under its id.
+/// Counts distinct events. An event that was accepted just before its node crashed is sent again with the same ID.
 fn count_of(receiver: &Receiver, kind: &str, account: &str) -> usize {
     let events = of_type(receiver, kind).into_iter();
     let events = events.filter(|event| event["account"] == account);
@@ -228,7 +228,7 @@ fn count_of(receiver: &Receiver, kind: &str, account: &str) -> usize {
     ids.len()
 }
 
-async fn sessions_of_a_killed_node_are_told_to_have_gone() {
+async fn sessions_of_a_crashed_node_are_reported_offline() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(3, &receiver, "events = [\"account.online\", \"account.offline\"]");
     cluster.run_all().await;
@@ -248,7 +248,7 @@ async fn sessions_of_a_killed_node_are_told_to_have_gone() {
         (told.offline, told.from_tid.unwrap().node),
         (Some(true), ids[0].clone())
     );
-    // Who comes back is told once, and so is who was there all the time.
+    // Each account is reported online once per period, whether it reconnected or stayed.
     let _alice = cluster.login(2, "alice").await;
     receiver
         .until("online again", |it| count_of(it, "account.online", &ids[0]) == 2)
@@ -261,7 +261,7 @@ async fn sessions_of_a_killed_node_are_told_to_have_gone() {
     drop(alice);
 }
 
-async fn who_does_not_come_back_after_everything_has_died_is_told_to_have_gone() {
+async fn account_absent_after_a_cluster_restart_is_reported_offline() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "");
     cluster.run_all().await;
@@ -282,8 +282,8 @@ async fn who_does_not_come_back_after_everything_has_died_is_told_to_have_gone()
     assert_eq!(count_of(&receiver, "account.online", &ids[1]), 1);
 }
 
-/// Waits until one of the nodes says in its status that events are not accepted.
-async fn is_told_by_a_node(cluster: &TestCluster) {
+/// Waits until a node's status reports that webhook delivery fails.
+async fn await_reported_failure(cluster: &TestCluster) {
     let told = async {
         loop {
             for index in 0..cluster.nodes.len() {
@@ -298,7 +298,7 @@ async fn is_told_by_a_node(cluster: &TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_stored_is_told_though_its_nodes_are_killed() {
+async fn queued_events_survive_node_crashes() {
     let receiver = Receiver::start().await;
     receiver.answers(503);
     let mut cluster = prepare(3, &receiver, "events = [\"message.sent\"]");
@@ -311,8 +311,8 @@ async fn what_was_stored_is_told_though_its_nodes_are_killed() {
     receiver
         .until("a first attempt", |it| !it.requests("/hook").is_empty())
         .await;
-    is_told_by_a_node(&cluster).await;
-    // Two of three die with everything they know.
+    await_reported_failure(&cluster).await;
+    // Two of the three nodes lose their in-memory state.
     cluster.kill(0);
     cluster.kill(1);
     receiver.answers(204);
@@ -339,7 +339,7 @@ async fn what_was_stored_is_told_though_its_nodes_are_killed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_events_wait_than_are_allowed_and_the_newest_are_kept() {
+async fn outbox_drops_its_oldest_events_at_the_limit() {
     const WAITING_MAX: i64 = 1_000;
     const SENT: i64 = WAITING_MAX + 60;
     let receiver = Receiver::start().await;

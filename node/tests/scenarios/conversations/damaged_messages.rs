@@ -1,5 +1,4 @@
-//! A stored message that cannot be read any more holds up nothing: not what was said after it, and not the batch or the page
-//! that it would be in.
+//! A stored message that cannot be decoded is skipped. It blocks neither later messages nor its batch or page.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
@@ -17,10 +16,10 @@ use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
 use tokio::time::Instant;
 
-/// What a message says that will be damaged.
+/// The text that marks a message for corruption.
 const DAMAGED: &[u8] = b"damaged";
 
-/// The body of a message as it is found later: where it says that it is damaged its text is none any more.
+/// Returns `body` with the marker, if any, replaced by invalid UTF-8.
 fn found_later(body: &Bytes) -> Bytes {
     let mut bytes = body.to_vec();
     let mut places = bytes.windows(DAMAGED.len());
@@ -30,7 +29,7 @@ fn found_later(body: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Stores messages from one account to another in the database of a node that is away.
+/// Writes direct messages into the database of a stopped node.
 async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
     let conversation = placement::direct_conversation(from, to);
     let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
@@ -75,7 +74,7 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
     assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
 }
 
-/// Bob with a client that speaks JSON: for it a message is read before it is written.
+/// Logs Bob in with JSON, for which the node must decode each stored message.
 async fn bob(cluster: &TestCluster) -> Raw {
     let mut bob = Raw::connect(cluster.nodes[0].client_port).await;
     bob.encoding = Encoding::Json;
@@ -88,7 +87,7 @@ fn texts(messages: Vec<TimMessage>) -> Vec<String> {
     texts.collect()
 }
 
-/// Waits until nothing is left that Bob has not confirmed, durably.
+/// Waits until Bob has durably confirmed everything.
 async fn nothing_waits(cluster: &TestCluster) {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -104,7 +103,7 @@ async fn nothing_waits(cluster: &TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_damaged_message_holds_up_nothing() {
+async fn damaged_message_is_skipped() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob_id) = cluster.friends("alice", "bob").await;
     let both = [&alice, &bob_id].map(|id| AccountId::new(id).unwrap());
@@ -131,7 +130,7 @@ async fn a_damaged_message_holds_up_nothing() {
     store(&cluster, &both, &["damaged", "by itself"]).await;
     cluster.spawn(0);
     cluster.ready(0).await;
-    // Who does not ask is given each message by itself.
+    // A client that does not request its offline messages gets them one by one.
     let mut client = bob(&cluster).await;
     assert_eq!(client.message().await.data_string.as_deref(), Some("by itself"));
     client.close().await;

@@ -1,4 +1,4 @@
-//! One node on SQLite: the whole of the client protocol that it offers, in both encodings.
+//! The client protocol on one node, where it needs its own configuration or virtual time, and the HTTP ports.
 
 use crate::support;
 use crate::support::raw::{self, Raw};
@@ -62,7 +62,7 @@ async fn registration_token_and_login_of_both_generations() {
         let wrong = raw::post(port, Command::Token, encoding, &raw::auth("tim1", "wrong")).await;
         assert_eq!(wrong.error.unwrap().code, Some(4102));
     }
-    // A number and no name, as 2.0 clients; a text with name, as 2.1 clients.
+    // tim 2.0 clients send a number without a name, and 2.1 clients a text with the name.
     let first = raw::post(port, Command::Token, Encoding::Json, &raw::auth("tim1", "secret")).await;
     let second = raw::post(
         port,
@@ -150,7 +150,7 @@ async fn messages_wait_for_who_is_away_and_come_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_is_pushed_to_clients_that_do_not_ask() {
+async fn backlog_is_pushed_if_the_client_does_not_request_it() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\noffline_grace_millis = 300\n".to_owned();
     cluster.run_all().await;
@@ -179,7 +179,7 @@ async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
     assert_ne!(first_sync, second_sync);
     receiver.confirm(second_sync.unwrap()).await;
     receiver.ping().await;
-    // On a busy machine another one was on its way before the confirmation.
+    // On a busy machine, another copy may have been sent before the confirmation.
     receiver.forget(Command::Message);
     assert!(
         receiver
@@ -190,7 +190,7 @@ async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
+async fn revoked_message_is_not_redelivered() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
@@ -205,12 +205,12 @@ async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
     };
     sender.send_struct(Command::RevokeMessage, &revoke).await;
     assert_eq!(receiver.message().await.od_type, operation::REVOKE);
-    // It would come after ten seconds.
+    // Redelivery would happen after ten seconds.
     assert!(receiver.silent(Command::Message, Duration::from_secs(12)).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clients_own_retry_is_recognised() {
+async fn client_retry_is_deduplicated() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
@@ -271,7 +271,7 @@ async fn friendship_is_asked_granted_and_told() {
 
 #[tokio::test(start_paused = true)]
 #[allow(clippy::too_many_lines, reason = "a table of cases")]
-async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays() {
+async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut client = cluster.login(0, "alice").await;
@@ -304,7 +304,7 @@ async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays()
         assert_eq!(error.code, Some(code), "{info}");
         assert!(error.info.clone().unwrap().starts_with(info), "{error:?}");
     }
-    // What 95 begins with is the name of whom it is for.
+    // The payload of command 95 starts with the recipient.
     for (number, first, code) in [
         (20_u8, 0x19, 4104),
         (22, 0x19, 4104),
@@ -348,7 +348,7 @@ async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way() {
+async fn refusals_name_their_message_and_an_oversized_one_blocks_no_other() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nframe_bytes_max = 16777216\n".to_owned();
     cluster.run_all().await;
@@ -366,7 +366,7 @@ async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way()
         (TimMessage::direct(&stranger, 5), "hello", Some(4105)),
         (TimMessage::direct(&bob, 1), "goodbye", None),
     ];
-    // All at once: what is refused at the edge overtakes what a database has to decide.
+    // The messages are pipelined, so a refusal at the edge overtakes results that need the database.
     let mut receipts = Vec::new();
     for (mut message, text, code) in wanted {
         message.data_string = Some(text.to_owned());
@@ -427,7 +427,7 @@ async fn history_is_paged_from_the_newest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ports_say_what_they_are() {
+async fn ports_serve_their_index_and_status_pages() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let node = &cluster.nodes[0];
     for (port, path, code, words) in [

@@ -1,5 +1,4 @@
-//! Old messages go while people chat: history shows what is left, and whoever was away gets what is left and then what
-//! is new.
+//! Retention deletes old messages during a chat. History and offline delivery continue with the remaining ones.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,7 +16,7 @@ use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
 use tokio::time::Instant;
 
-/// What a client is shown of its chat with an account.
+/// Returns the texts of the newest 50 messages with `peer`.
 async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
     let request = TimReq {
         rtype: Some(1),
@@ -37,7 +36,7 @@ async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_too_much_goes_and_chat_goes_on() {
+async fn entries_beyond_the_limit_are_deleted_and_chat_continues() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra =
         "[storage.retention]\nentries_per_conversation_max = 5\ninterval_seconds = 1\n".to_owned();
@@ -54,7 +53,7 @@ async fn what_is_too_much_goes_and_chat_goes_on() {
         assert!(Instant::now() < deadline);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // Bob has seen none of them: he gets those that are there, in order, and does not wait for the others.
+    // Bob has received none of them. He gets the remaining ones in order, and the deleted ones block nothing.
     let mut late = cluster.login(1, "bob").await;
     let missed: Vec<_> = late
         .offline()
@@ -87,14 +86,14 @@ async fn what_is_too_much_goes_and_chat_goes_on() {
     );
 }
 
-/// Kinds of conversations, and the key that says how long each keeps its entries.
+/// The kinds of conversation, each with the key of its retention period.
 const KINDS: [(&str, &str); 3] = [
     ("direct", "direct_seconds"),
     ("room", "room_seconds"),
     ("system", "system_seconds"),
 ];
 
-/// Whether a page of history still has what was said.
+/// Whether a page of history still has the message.
 async fn page(it: &Administered, path: &str) -> bool {
     let (code, page) = it.call(0, &it.admin, ("GET", path), Value::Null).await;
     assert_eq!(code, 200, "{page}");
@@ -102,7 +101,7 @@ async fn page(it: &Administered, path: &str) -> bool {
     messages.iter().any(|message| message["text"] == "said")
 }
 
-/// Whether what the system has said still waits for a device; it does not afterwards.
+/// Whether the system message is still among Alice's offline messages. Confirms it.
 async fn system_message_waits(it: &Administered) -> bool {
     let mut device = Raw::connect(it.cluster.nodes[0].client_port).await;
     device.login("alice", "secret").await;
@@ -112,7 +111,7 @@ async fn system_message_waits(it: &Administered) -> bool {
     })
 }
 
-async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
+async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     for name in server.iter().flat_map(|_| &cluster.databases) {
         let server = server.unwrap();
@@ -140,7 +139,7 @@ async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
     };
     sender.send_struct(Command::Message, &message).await;
     sender.message().await;
-    // Nobody is there to take what the system says.
+    // The system message must stay undelivered.
     sender.close().await;
     let telling = json!({"accounts": [alice], "text": "said"});
     let (code, told) = it
@@ -148,9 +147,9 @@ async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
         .await;
     assert_eq!(code, 200, "{told}");
     let said = tim_environment::clock::unix_time().as_secs_f64();
-    // A walk that began when it was old enough has ended, and one more.
+    // Waits for a scan that began after the messages expired, and for one more.
     let deadline = Instant::now() + PATIENCE;
-    while walks(&it).await < said + 6.0 {
+    while last_scan_ended(&it).await < said + 6.0 {
         assert!(Instant::now() < deadline, "{key}: no walk");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -166,8 +165,8 @@ async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
     assert_eq!(left, wanted, "{key}");
 }
 
-/// When the last walk over all conversations of every database has ended, in Unix seconds.
-async fn walks(it: &Administered) -> f64 {
+/// Returns the time by which every database had finished its latest retention scan, in Unix seconds.
+async fn last_scan_ended(it: &Administered) -> f64 {
     let (_, metrics) = http::get(it.cluster.nodes[0].admin_port, "/metrics")
         .await
         .unwrap();
@@ -182,25 +181,25 @@ async fn walks(it: &Administered) -> f64 {
     }
 }
 
-async fn each_kind_has_its_time(engine: Option<Kind>) {
+async fn each_kind_has_its_own_retention(engine: Option<Kind>) {
     let server = engine.map(|kind| Server::start(kind).unwrap());
-    let kinds = KINDS.map(|(kind, key)| Box::pin(only_one_kind_goes(server.as_ref(), kind, key)));
+    let kinds = KINDS.map(|(kind, key)| Box::pin(only_one_kind_expires(server.as_ref(), kind, key)));
     futures::future::join_all(kinds).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_kind_has_its_time_over_sqlite() {
-    each_kind_has_its_time(None).await;
+async fn each_kind_has_its_own_retention_on_sqlite() {
+    each_kind_has_its_own_retention(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn each_kind_has_its_time_over_postgresql() {
-    each_kind_has_its_time(Some(Kind::Postgres)).await;
+async fn each_kind_has_its_own_retention_on_postgresql() {
+    each_kind_has_its_own_retention(Some(Kind::Postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_each_kind_has_its_time_over_mariadb() {
-    each_kind_has_its_time(Some(Kind::MariaDb)).await;
+async fn full_each_kind_has_its_own_retention_on_mariadb() {
+    each_kind_has_its_own_retention(Some(Kind::MariaDb)).await;
 }

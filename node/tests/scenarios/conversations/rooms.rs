@@ -1,5 +1,4 @@
-//! Rooms: who is in them, what is said in them, who is told what. On one node and on three, where sender and members are
-//! on different ones; some speak thrift, the others JSON.
+//! Rooms on one node and on three, with members on different nodes and in both encodings.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -16,7 +15,7 @@ on_one_node_and_on_three!(
     members_who_were_away_get_everything_in_order,
     refusals_come_as_clients_know_them,
     what_is_told_about_a_room_changes_and_it_is_handed_over,
-    a_silent_member_delays_nobody,
+    member_that_does_not_confirm_delays_no_other,
 );
 
 async fn an_application_is_answered(nodes: usize) {
@@ -243,7 +242,7 @@ async fn what_is_told_about_a_room_changes_and_it_is_handed_over(nodes: usize) {
     people.done("b", business::CANCEL_ROOM, &room, None).await;
 }
 
-async fn a_silent_member_delays_nobody(nodes: usize) {
+async fn member_that_does_not_confirm_delays_no_other(nodes: usize) {
     let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     cluster.extra = "[sessions]\nconfirm_timeout_millis = 60000\n".to_owned();
     cluster.run_all().await;
@@ -251,13 +250,13 @@ async fn a_silent_member_delays_nobody(nodes: usize) {
     let room = people.room("a", OPEN).await;
     people.join("b", &room).await;
     people.join("c", &room).await;
-    // From now on the first in any order reads nothing and confirms nothing.
+    // Member `a`, who sorts first, stops reading and confirming.
     let began = Instant::now();
     for number in 0..20 {
         people.say("b", &room, &number.to_string()).await;
         people.all_hear(&["b", "c"], &number.to_string()).await;
     }
-    // One confirmation that is waited for would be sixty seconds.
+    // Waiting for one confirmation would take 60 seconds.
     assert!(began.elapsed() < Duration::from_secs(50), "{:?}", began.elapsed());
     for number in 0..20 {
         people.all_hear(&["a"], &number.to_string()).await;

@@ -1,4 +1,4 @@
-//! Rooms whose members a database of the operator's says: who is in them is what stands there, on one node and on three.
+//! Rooms whose members come from an external database, on one node and on three.
 
 #![allow(
     clippy::unwrap_used,
@@ -24,32 +24,32 @@ use tokio::time::Instant;
 const EVERYBODY: [&str; 4] = ["anna", "eva", "ida", "otto"];
 
 on_one_node_and_on_three!(
-    a_message_reaches_who_is_in_the_room_there,
-    whoever_asks_is_told_what_stands_there,
-    many_who_use_a_room_at_once_take_everybody_in_once,
+    delivery_follows_external_membership,
+    queries_follow_external_membership,
+    concurrent_first_uses_add_each_member_once,
 );
 
-async fn a_message_reaches_who_is_in_the_room_there(count: usize) {
+async fn delivery_follows_external_membership(count: usize) {
     let tables = Tables::with(&[("tea", &["anna", "otto"])]).await;
-    a_message_reaches_who_is_in_the_room_of(&tables, count).await;
+    check_delivery(&tables, count).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn a_message_reaches_who_is_in_the_room_of_postgresql() {
+async fn delivery_follows_external_membership_on_postgresql() {
     let tables = Tables::at(Some(Kind::Postgres), &[("tea", &["anna", "otto"])]).await;
-    a_message_reaches_who_is_in_the_room_of(&tables, 1).await;
+    check_delivery(&tables, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn a_message_reaches_who_is_in_the_room_of_mariadb() {
+async fn delivery_follows_external_membership_on_mariadb() {
     let tables = Tables::at(Some(Kind::MariaDb), &[("tea", &["anna", "otto"])]).await;
-    a_message_reaches_who_is_in_the_room_of(&tables, 1).await;
+    check_delivery(&tables, 1).await;
 }
 
-/// Anna and Otto are in it.
-async fn a_message_reaches_who_is_in_the_room_of(tables: &Tables, count: usize) {
+/// Anna and Otto must be the members of the room `tea`.
+async fn check_delivery(tables: &Tables, count: usize) {
     let cluster = tables.cluster(count, NOT_REMEMBERED).await;
     let mut anna = log_in(&cluster, 0, "anna").await;
     let mut otto = log_in(&cluster, 1, "otto").await;
@@ -74,7 +74,7 @@ async fn a_message_reaches_who_is_in_the_room_of(tables: &Tables, count: usize) 
     otto.notice(business::KICK_ROOM).await;
     assert_eq!(may_not_say(&mut otto, "tea").await, 4105);
 
-    // Who is away is a member like the others.
+    // A member that has never logged in gets offline messages too.
     tables.add("tea", "otto").await;
     tables.add("tea", "eva").await;
     say(&mut anna, "tea", "four").await;
@@ -89,7 +89,7 @@ async fn a_message_reaches_who_is_in_the_room_of(tables: &Tables, count: usize) 
     say(&mut eva, "tea", "five").await;
     all_hear([&mut anna, &mut otto, &mut ida, &mut eva], "five").await;
 
-    // A room of nobody is none, and is as it was when somebody is in it again.
+    // A room without members does not exist. It returns unchanged with its members.
     tables.run("UPDATE members SET room = 'gone'").await;
     assert_eq!(may_not_say(&mut anna, "tea").await, 4106);
     tables.run("UPDATE members SET room = 'tea'").await;
@@ -97,12 +97,12 @@ async fn a_message_reaches_who_is_in_the_room_of(tables: &Tables, count: usize) 
     all_hear([&mut anna, &mut otto, &mut ida, &mut eva], "six").await;
 }
 
-async fn whoever_asks_is_told_what_stands_there(count: usize) {
+async fn queries_follow_external_membership(count: usize) {
     let tables = Tables::with(&[("tea", &["anna", "otto"]), ("sun", &["otto", "ida"])]).await;
     let cluster = tables.cluster(count, NOT_REMEMBERED).await;
     let mut anna = log_in(&cluster, 0, "anna").await;
     let mut otto = log_in(&cluster, 1, "otto").await;
-    // Nobody has said anything yet.
+    // Neither room has a message yet.
     assert_eq!(own_rooms(&mut otto).await, ["sun", "tea"]);
     assert_eq!(own_rooms(&mut anna).await, ["tea"]);
     assert_eq!(members(&mut otto, "sun").await, ["ida", "otto"]);
@@ -116,7 +116,7 @@ async fn whoever_asks_is_told_what_stands_there(count: usize) {
     tables.add("sun", "anna").await;
     assert_eq!(members(&mut anna, "sun").await, ["anna", "ida", "otto"]);
     assert_eq!(own_rooms(&mut anna).await, ["sun", "tea"]);
-    // Who is in a room together writes to each other, and sends what is not stored.
+    // Members of one room can send each other stored and transient messages.
     for kind in [operation::NORMAL, operation::STREAM] {
         say_within(&mut anna, "sun", "otto", kind).await;
         let told = loop {
@@ -130,7 +130,7 @@ async fn whoever_asks_is_told_what_stands_there(count: usize) {
         };
         assert_eq!(told.data_string.as_deref(), Some("between us"));
     }
-    // Nobody has used that one yet.
+    // This room has not been used yet.
     tables.add("moon", "anna").await;
     tables.add("moon", "otto").await;
     let mut live = to_room("moon", "live");
@@ -152,11 +152,11 @@ async fn whoever_asks_is_told_what_stands_there(count: usize) {
     say_within(&mut anna, "moon", "otto", operation::NORMAL).await;
     assert_eq!(refused(&mut anna, Command::Message).await, 4105);
     assert_eq!(own_rooms(&mut anna).await, ["tea"]);
-    changes_are_made_there_alone(&mut otto).await;
+    room_changes_are_refused(&mut otto).await;
     assert_eq!(members(&mut otto, "sun").await, ["ida", "otto"]);
 }
 
-async fn changes_are_made_there_alone(client: &mut Raw) {
+async fn room_changes_are_refused(client: &mut Raw) {
     for rtype in business::NEW_ROOM..=business::CANCEL_ROOM {
         if rtype == business::PASS_ROOM {
             continue;
@@ -180,8 +180,8 @@ async fn changes_are_made_there_alone(client: &mut Raw) {
     assert_eq!(refused(client, Command::Nodes).await, 4107);
 }
 
-/// Whoever is first, on whichever node: nobody is taken in twice, and nobody is forgotten.
-async fn many_who_use_a_room_at_once_take_everybody_in_once(count: usize) {
+/// Concurrent first uses on any nodes add each member exactly once.
+async fn concurrent_first_uses_add_each_member_once(count: usize) {
     const CROWD: usize = 150;
     let names: Vec<String> = (0..CROWD).map(|number| format!("p{number:03}")).collect();
     let all: Vec<&str> = names.iter().map(String::as_str).chain(EVERYBODY).collect();
@@ -215,7 +215,7 @@ async fn many_who_use_a_room_at_once_take_everybody_in_once(count: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_remembered_goes_on_without_the_database() {
+async fn cached_rooms_work_while_the_database_is_down() {
     let tables = Tables::with(&[("tea", &["anna", "otto"]), ("sun", &["anna"])]).await;
     let cluster = tables.cluster(1, "remembered_millis = 600000").await;
     let mut anna = log_in(&cluster, 0, "anna").await;
@@ -234,7 +234,7 @@ async fn what_is_remembered_goes_on_without_the_database() {
     let deadline = Instant::now() + PATIENCE;
     loop {
         say(&mut anna, "sun", "back").await;
-        // Said, or refused while nothing is asked.
+        // The message is echoed, or refused during the backoff.
         let frame = anna
             .frame_where(|frame| matches!(frame.command(), Some(Command::Message | Command::Ack)))
             .await;
@@ -247,7 +247,7 @@ async fn what_is_remembered_goes_on_without_the_database() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_part_of_the_members_is_never_taken_for_all() {
+async fn member_list_beyond_rows_max_is_refused() {
     let tables = Tables::with(&[("tea", &["anna", "otto", "zoe"]), ("sun", &["anna"])]).await;
     let more = format!("{NOT_REMEMBERED}\nrows_max = 3");
     let cluster = tables.cluster(1, &more).await;
@@ -266,7 +266,7 @@ async fn a_part_of_the_members_is_never_taken_for_all() {
         assert!(told.contains(part), "{part}: {told}");
     }
     assert!(!told.contains("tea"), "{told}");
-    // The database is well: others notice nothing.
+    // The database is healthy, so other rooms are unaffected.
     say(&mut anna, "sun", "alone").await;
     assert_eq!(hears(&mut anna).await, "alone");
     tables.remove("tea", "zoe").await;
@@ -282,7 +282,7 @@ async fn a_part_of_the_members_is_never_taken_for_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_larger_than_rooms_may_be_is_told() {
+async fn room_beyond_the_member_limit_is_reported() {
     let tables = Tables::with(&[("tea", &EVERYBODY)]).await;
     let more = format!("{NOT_REMEMBERED}\n[limits]\nroom_members_max = 3");
     let cluster = tables.cluster(1, &more).await;
@@ -296,7 +296,7 @@ async fn a_room_larger_than_rooms_may_be_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_statement_of_no_use_ends_the_start() {
+async fn invalid_statement_stops_the_start() {
     let tables = Tables::with(&[]).await;
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let right = tables.configuration(&cluster, "");
@@ -322,7 +322,7 @@ async fn a_statement_of_no_use_ends_the_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn administrators_see_what_stands_there_and_change_it_there() {
+async fn admin_api_reads_external_rooms_and_refuses_changes() {
     let tables = Tables::with(&[("tea", &["anna", "otto"])]).await;
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let more = tables.configuration(&cluster, NOT_REMEMBERED);

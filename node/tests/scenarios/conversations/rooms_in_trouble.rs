@@ -1,4 +1,4 @@
-//! Rooms while nodes die and ranges move: nothing that was said in them is lost, doubled or reordered.
+//! Rooms during node crashes and a split: no message is lost, duplicated or reordered.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -11,14 +11,14 @@ use tim_proto::control::v1::{
 };
 use tim_wire::structs::business;
 
-/// Between two messages of one member.
+/// The interval between one member's messages.
 const PAUSE: Duration = Duration::from_millis(5);
 
 #[tokio::test(start_paused = true)]
-async fn killed_nodes_lose_double_and_reorder_nothing_of_a_room() {
+async fn room_messages_survive_node_crashes_once_and_in_order() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
-    // Several, so that each node is home of some.
+    // Several rooms, so that each node is the home of some.
     let mut rooms = Vec::new();
     for number in 0..4 {
         rooms.push(TalkingRoom::begin(&cluster, number, PAUSE).await);
@@ -42,7 +42,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_move_with_a_split_while_people_talk() {
+async fn rooms_work_during_a_split() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.extra += "[limits]\nrelationship_changes_per_minute = 0\n";
@@ -67,7 +67,7 @@ async fn rooms_move_with_a_split_while_people_talk() {
     let mut number = 0;
     let mut started = false;
     loop {
-        // In every room, and somebody comes and goes, whichever database it is in just now.
+        // Every room gets a join, a message and a removal, whichever database holds it.
         for room in &rooms {
             people.join("c", room).await;
             let text = format!("number {number}");

@@ -1,5 +1,5 @@
-//! From its first login on a device misses nothing, not even what its owner wrote on another one, and it is not given
-//! what was read before. On one node and on three.
+//! A device misses nothing after its first login, including the account's own messages from other devices. It does not
+//! get messages that were read before that login.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
@@ -25,7 +25,7 @@ fn auth(class: i8) -> TimAuth {
     }
 }
 
-/// A device of Bob's.
+/// Logs in as one of Bob's devices.
 async fn device(cluster: &TestCluster, class: i8) -> Raw {
     let node = usize::from(class.unsigned_abs()) % cluster.nodes.len();
     let mut device = Raw::connect(cluster.nodes[node].client_port).await;
@@ -34,7 +34,7 @@ async fn device(cluster: &TestCluster, class: i8) -> Raw {
     device
 }
 
-/// One that was there for a moment; the texts that have waited for it.
+/// Logs a device in and out, and returns the texts of its offline messages.
 async fn visit(cluster: &TestCluster, class: i8) -> Vec<String> {
     let mut device = device(cluster, class).await;
     let waited = device.offline().await;
@@ -43,7 +43,7 @@ async fn visit(cluster: &TestCluster, class: i8) -> Vec<String> {
     texts.collect()
 }
 
-/// Everything that has waited for a device, once its confirmations are durable.
+/// Returns the texts of all offline messages of a device, once its confirmations are durable.
 async fn read_all(cluster: &TestCluster, class: i8) -> Vec<String> {
     let mut all = Vec::new();
     loop {
@@ -62,14 +62,14 @@ async fn read_all(cluster: &TestCluster, class: i8) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_somebody_wrote_before_closing_politely_has_not_waited() {
+async fn normal_close_confirms_the_echo() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut telephone = device(&cluster, TELEPHONE).await;
     telephone.say(&alice_id, "good night").await;
     let mid = telephone.message().await.mid.unwrap();
     telephone.close_with(1000).await;
-    // It is written down a moment later. Whoever looked by a login would confirm it.
+    // The cursor is saved shortly after the close. Checking it by a login would confirm the message.
     let [alice, bob] = [alice_id, bob_id].map(|id| AccountId::new(id).unwrap());
     let conversation = placement::direct_conversation(&alice, &bob);
     let (database, epoch) = Databases::of(&cluster).await.at(&conversation.0);
@@ -91,7 +91,7 @@ async fn what_somebody_wrote_before_closing_politely_has_not_waited() {
     assert_eq!(visit(&cluster, TELEPHONE).await, Vec::<String>::new());
 }
 
-/// Makes a room, 1 for a private and 2 for an open one.
+/// Creates a room: private with `kind` 1, open with 2.
 async fn new_room(founder: &mut Raw, kind: i64) -> String {
     let request = TimReq {
         rtype: Some(business::NEW_ROOM),
@@ -103,7 +103,7 @@ async fn new_room(founder: &mut Raw, kind: i64) -> String {
     founder.ack(Command::Business).await.n.unwrap()
 }
 
-/// Makes an open room, takes somebody in, and says something there.
+/// Creates an open room, adds a member, and sends a message there.
 async fn say_in_new_room(founder: &mut Raw, member: &str, text: &str) {
     let room = new_room(founder, 2).await;
     let pull = TimReq {
@@ -137,7 +137,7 @@ async fn a_laptop_misses_nothing(nodes: usize) {
         [""; 0],
         "a new device begins where the other is"
     );
-    // It has confirmed nothing. While it is off the telephone reads on, and conversations begin.
+    // The laptop has confirmed nothing. While it is offline, the phone keeps reading and new conversations begin.
     let mut texts: Vec<String> = (0..12).map(|number| number.to_string()).collect();
     for text in &texts {
         alice.say(&bob, text).await;
@@ -146,7 +146,7 @@ async fn a_laptop_misses_nothing(nodes: usize) {
     let carol = cluster.register(0, "carol").await;
     let mut friend = cluster.login(0, "carol").await;
     friend.add_friend(&bob).await;
-    // An answer comes after the outcome of what was sent before.
+    // The response follows the result of the earlier request.
     friend.offline().await;
     texts.push("hi".to_owned());
     say_in_new_room(&mut alice, &bob, "to the room").await;
@@ -169,7 +169,7 @@ async fn a_laptop_misses_nothing_on_three_nodes() {
     a_laptop_misses_nothing(3).await;
 }
 
-/// What waits for a device, as texts and types of notices.
+/// Returns the text and the notice type of each offline message.
 async fn waits_for(device: &mut Raw) -> Vec<(Option<String>, Option<i32>)> {
     let waited = device.offline().await.into_iter();
     waited
@@ -177,7 +177,7 @@ async fn waits_for(device: &mut Raw) -> Vec<(Option<String>, Option<i32>)> {
         .collect()
 }
 
-async fn one_device_tells_who_has_become_a_friend(nodes: usize) {
+async fn second_device_skips_settled_friend_requests(nodes: usize) {
     let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     let bob = cluster.register(0, "bob").await;
     let (carol, _) = (
@@ -208,14 +208,14 @@ async fn one_device_tells_who_has_become_a_friend(nodes: usize) {
         .iter()
         .map(|(text, notice)| (text.as_deref(), *notice))
         .collect();
-    // Carol's request and its answer are old. Dave still waits for his.
+    // Carol's request and its acceptance are obsolete. Dave's request is still open.
     assert_eq!(
         texts,
         [(Some("hello"), None), (Some("hi"), Some(business::ADD_ROSTER))]
     );
 }
 
-async fn each_device_tells_who_still_wants_to_join(nodes: usize) {
+async fn second_device_gets_only_open_applications(nodes: usize) {
     let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     cluster.register(0, "bob").await;
     let mut telephone = device(&cluster, TELEPHONE).await;
@@ -249,26 +249,26 @@ async fn each_device_tells_who_still_wants_to_join(nodes: usize) {
     tokio::time::timeout(PATIENCE, is_read).await.unwrap();
     let mut laptop = device(&cluster, LAPTOP).await;
     let told = waits_for(&mut laptop).await;
-    // Carol is in; nobody could ask who else waits.
+    // Carol has joined. Dave's notice is delivered, because no request lists open applications.
     assert_eq!(told, [(Some("dave".to_owned()), Some(business::ADD_ROOM))]);
 }
 
 on_one_node_and_on_three!(
-    one_device_tells_who_has_become_a_friend,
-    each_device_tells_who_still_wants_to_join,
+    second_device_skips_settled_friend_requests,
+    second_device_gets_only_open_applications,
 );
 
-/// Reads up to a frame without a sync id.
+/// Skips frames up to one of this command without a sync ID.
 async fn reads_up_to(socket: &mut Socket, command: Command) {
     while socket.frame().await.1.first() != Some(&command.number()) {}
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
+async fn unread_copy_from_another_device_is_redelivered() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
     let mut laptop = device(&cluster, LAPTOP).await;
-    // The test looks into the telephone's socket. The telephone itself reads nothing: it answers no ping of WebSocket.
+    // The test reads the phone's socket directly, so the phone responds to no WebSocket ping.
     let mut telephone = Socket::upgraded(cluster.nodes[0].client_port).await;
     let login = auth(TELEPHONE).encode_payload(Encoding::Thrift);
     let login = client_frame(Command::Auth, Encoding::Thrift, &login);
@@ -285,7 +285,7 @@ async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_device_has_read_of_another_one_is_not_given_again() {
+async fn read_copy_from_another_device_is_not_redelivered() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
     let mut laptop = device(&cluster, LAPTOP).await;
@@ -295,7 +295,7 @@ async fn what_a_device_has_read_of_another_one_is_not_given_again() {
     laptop.message().await;
     let (copy, sync_id) = telephone.unconfirmed_message().await;
     assert_eq!((copy.data_string.as_deref(), sync_id), (Some("hello"), None));
-    // Who waits for an answer reads on.
+    // While it waits for the response, the client also answers the node's WebSocket ping.
     telephone.ping().await;
     telephone.close().await;
     let is_durable = async {

@@ -1,4 +1,4 @@
-//! What one device has confirmed, none of those that share its cursor is given again; all others still are. On three nodes.
+//! Devices that share a cursor do not get the messages that one of them has confirmed. Other devices do.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,7 +17,7 @@ async fn cluster(cursors: &str) -> TestCluster {
     cluster
 }
 
-/// A device of a class; what has waited for it.
+/// Logs in as one of Bob's devices, and returns the session and the texts of its offline messages.
 async fn device(cluster: &TestCluster, node: usize, class: i8) -> (Raw, Vec<String>) {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     let auth = TimAuth {
@@ -31,7 +31,7 @@ async fn device(cluster: &TestCluster, node: usize, class: i8) -> (Raw, Vec<Stri
     (client, texts.collect())
 }
 
-/// Waits until what a device has confirmed is durable: then another one of its class is given nothing.
+/// Waits until a device class has no offline messages, which shows that its confirmations are durable.
 async fn is_durable(cluster: &TestCluster, class: i8) {
     loop {
         let (client, waited) = device(cluster, 0, class).await;
@@ -44,11 +44,11 @@ async fn is_durable(cluster: &TestCluster, class: i8) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn classes_of_a_set_get_everything_once_together() {
+async fn classes_of_a_set_share_one_cursor() {
     let cluster = cluster("shared_cursors = [[1, 2]]").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    // A class that has confirmed something keeps where it is.
+    // A class that has confirmed a message keeps its own cursor.
     alice.say(&bob, "hello").await;
     alice.message().await;
     let (third, waited) = device(&cluster, 0, 3).await;
@@ -77,7 +77,7 @@ async fn classes_of_a_set_get_everything_once_together() {
     assert_eq!(waited, texts, "another class has a cursor of its own");
     let waited = named().await.offline().await;
     assert_eq!(waited.len(), texts.len(), "a named device is in no set");
-    // What comes while both are there reaches both, as with the reference.
+    // As in upstream tim, a live message reaches both devices.
     let (mut tablet, _) = device(&cluster, 0, 2).await;
     alice.say(&bob, "live").await;
     for device in [&mut phone, &mut tablet, &mut other] {
@@ -86,12 +86,12 @@ async fn classes_of_a_set_get_everything_once_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_devices_of_an_account_may_share_one() {
+async fn per_account_cursor_covers_all_devices() {
     let cluster = cluster("cursors = \"per_account\"").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     alice.say(&bob, "once").await;
-    // Before it is stored the device would be given it live.
+    // Waits for the echo. A device that logged in before it would get the message live.
     alice.message().await;
     let (first, waited) = device(&cluster, 1, 7).await;
     assert_eq!(waited, ["once"]);

@@ -43,7 +43,7 @@ fn as_binary(room: &str, body: &[u8]) -> Heard {
     }
 }
 
-/// Both push forms to both subscription forms, in both encodings, each on the given nodes.
+/// Checks every push form with both subscription forms and both encodings, on the given nodes.
 async fn all_forms(cluster: &TestCluster, owner: &str, pusher: usize, subscribers: usize) {
     for encoding in Encoding::ALL {
         let mut push = login(cluster, pusher, "owner", encoding).await;
@@ -81,7 +81,7 @@ async fn all_forms_combine() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bad_requests_are_answered_by_field() {
+async fn invalid_requests_name_their_field() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     cluster.register(0, "owner").await;
     let reader = cluster.register(0, "reader").await;
@@ -134,7 +134,7 @@ async fn bad_requests_are_answered_by_field() {
         assert!(error.info.unwrap().contains(text), "{request:?}");
         assert_eq!(ack.t, Some(i64::from(request.rtype.unwrap_or(0))));
     }
-    // Pushes: a room that is no id, one that is not there, no right.
+    // Pushes to an invalid room ID, to an unknown room, and without permission.
     client.push("nonsense!", b"x").await;
     let (code, text) = client.refusal(Command::Stream).await;
     assert!(code == 4104 && text.contains("stream.VNode"), "{code} {text}");
@@ -208,7 +208,7 @@ async fn rights_are_granted_and_withdrawn_and_rooms_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
+async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nstream_bytes_per_session_max = 65536\n".to_owned();
     cluster.run_all().await;
@@ -222,7 +222,7 @@ async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
         assert!(reader.subscribe(&room, true).await.ok);
     }
     slow.offline().await;
-    // Nobody reads the slow one's socket meanwhile: what its kernel buffers do not take has to go.
+    // The slow subscriber does not read, so frames beyond its kernel buffers must be dropped.
     let piece = vec![0_u8; 32 * 1_024];
     let count = 1_000_u32;
     for number in 0..count {
@@ -308,7 +308,7 @@ async fn big_data_in_all_forms_and_pieces() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over() {
+async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
     const LENGTH_MAX: usize = 5_000;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\nbig_data_bytes_max = {LENGTH_MAX}\n");
@@ -316,7 +316,8 @@ async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over()
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut one = cluster.login(0, "alice").await;
     let mut other = cluster.login(0, "bob").await;
-    // Each piece but the first is an unknown command, if it is taken for a frame. The first one may be too large by itself.
+    // Parsed as a frame, each piece after the first would be an unknown command. The first piece alone may exceed the
+    // limit.
     for piece_length in [1_000, LENGTH_MAX + 1] {
         let frame = big_frame(Command::BigBinary, &bob, &[1; 4 * LENGTH_MAX]);
         for piece in frame.chunks(piece_length) {
@@ -332,7 +333,7 @@ async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over()
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_without_login_makes_the_node_keep_a_beginning() {
+async fn partial_big_data_before_login_closes_the_connection() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let mut stranger = Raw::connect(cluster.nodes[0].client_port).await;
     stranger.send(Bytes::from_static(b"\x60\0\x01\0\0abcdef")).await;
@@ -347,7 +348,7 @@ async fn streams_and_big_data_cross_nodes() {
     for (pusher, subscribers) in [(0, 1), (2, 2), (1, 0)] {
         all_forms(&cluster, &owner_id, pusher, subscribers).await;
     }
-    // Owner, relay and subscriber each on a node of its own, and a guest that pushes from the subscriber's.
+    // Owner, relay and subscriber are on different nodes. The subscriber also pushes.
     let guest_id = cluster.register(0, "guest").await;
     let mut owner = cluster.login(0, "owner").await;
     let mut guest = cluster.login(2, "guest").await;
@@ -389,7 +390,7 @@ async fn push_and_check(pusher: &mut Raw, reader: &mut Raw, room: &str, from: &m
     let (mut since, mut last) = (Instant::now(), None);
     let mut end = *from + count;
     while last.is_none_or(|last| last + 1 < end) {
-        // What is pushed before there is another relay is nobody's loss: then more follows.
+        // Frames may be lost until a new relay is chosen, so silence causes more pushes.
         if *from < end || since.elapsed() > SILENCE {
             pusher.push(room, &from.to_be_bytes()).await;
             *from += 1;
@@ -444,7 +445,7 @@ impl Streaming {
         push_and_check(owner, reader, room, &mut self.number, count).await
     }
 
-    /// The relay's node is killed, comes back and is the relay again, with all that it has to know.
+    /// Kills and restarts the relay's node, which must recover the room and its subscriptions.
     async fn is_killed_and_back(&mut self) {
         self.cluster.kill(1);
         self.push_and_check(100).await;
@@ -456,7 +457,7 @@ impl Streaming {
         self.push_and_check(100).await;
     }
 
-    /// A process that is stopped says nothing and breaks nothing.
+    /// Pauses and resumes the relay's node. Its connections stay open and silent.
     async fn is_stopped_and_back(&mut self) {
         self.cluster.pause(1);
         self.push_and_check(100).await;
@@ -467,7 +468,7 @@ impl Streaming {
         self.push_and_check(50).await;
     }
 
-    /// The relay's node leaves as it should.
+    /// Drains and stops the relay's node.
     async fn leaves(&mut self) {
         let Self {
             cluster,
@@ -482,7 +483,7 @@ impl Streaming {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_goes_on_when_the_node_of_its_relay_is_killed_or_stopped() {
+async fn stream_continues_when_its_relay_crashes_or_stalls() {
     let mut streaming = Streaming::begin(true).await;
     streaming.push_and_check(100).await;
     streaming.is_killed_and_back().await;
@@ -496,7 +497,7 @@ async fn a_stream_goes_on_when_the_node_of_its_relay_is_killed_or_stopped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
+async fn stream_continues_when_its_relay_leaves() {
     let mut streaming = Streaming::begin(false).await;
     streaming.leaves().await;
     let Streaming {
@@ -507,14 +508,14 @@ async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
         ..
     } = streaming;
     cluster.see_each_other(2).await;
-    // On what is left it finds its way as well.
+    // Requests reach the new relay too.
     owner.done(virtual_room::REMOVE, &room, None).await;
     owner.push(&room, b"gone").await;
     assert_eq!(owner.refusal(Command::Stream).await.0, 4105);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_client_library_streams() {
+async fn rust_client_streams_and_sends_big_data() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (owner_id, friend_id) = cluster.friends("owner", "friend").await;
     let (owner, _) = connect(&cluster, "owner").await;
@@ -568,7 +569,7 @@ async fn connect(cluster: &TestCluster, name: &str) -> (Client, Events) {
     Client::connect(options).await.unwrap()
 }
 
-/// The next event that is not about the connection itself.
+/// Returns the next event other than `Connected`.
 async fn next(events: &mut Events) -> Event {
     loop {
         let event = tokio::time::timeout(support::PATIENCE, events.next()).await;
@@ -580,7 +581,7 @@ async fn next(events: &mut Events) -> Event {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_with_every_byte_comes_through_json() {
+async fn json_stream_carries_every_byte_value() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let owner_id = cluster.register(0, "owner").await;
     let mut client = login(&cluster, 0, "owner", Encoding::Json).await;

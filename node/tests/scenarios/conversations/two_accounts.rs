@@ -1,5 +1,5 @@
-//! What two accounts do with each other besides sending messages: roster, taking back and burning, profiles, presence,
-//! passwords. On one node and on three, where the two are on different ones; one speaks thrift, the other JSON.
+//! Password changes and presence between two accounts, on one node and on different nodes of three. One client uses
+//! Thrift, the other JSON.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -12,15 +12,15 @@ use tim_wire::{
 };
 
 on_redis!(full_on_redis:
-    presence_reaches_those_it_names_and_all_friends(3),
+    presence_reaches_named_accounts_and_all_friends(3),
 );
 
 on_one_node_and_on_three!(
     friends_are_listed_removed_and_blocked,
     a_message_is_taken_back_and_another_burnt,
     profiles_are_written_and_read,
-    a_changed_password_counts_everywhere_at_once,
-    presence_reaches_those_it_names_and_all_friends,
+    password_change_applies_on_every_node_at_once,
+    presence_reaches_named_accounts_and_all_friends,
 );
 
 struct Two {
@@ -302,7 +302,7 @@ async fn profiles_are_written_and_read(count: usize) {
     assert!(ack.error.unwrap().info.unwrap().contains("65536 bytes"));
 }
 
-async fn a_changed_password_counts_everywhere_at_once(count: usize) {
+async fn password_change_applies_on_every_node_at_once(count: usize) {
     let mut two = Two::friends(count).await;
     let change = |old: Option<&str>, new: Option<&str>| TimReq {
         rtype: Some(business::MODIFY_AUTH),
@@ -322,7 +322,7 @@ async fn a_changed_password_counts_everywhere_at_once(count: usize) {
         two.one.ack(Command::Business).await,
     ];
     assert_eq!([code(&acks[0]), code(&acks[1])], [Some(4105), Some(4112)]);
-    // Every node has verified the old one lately.
+    // Makes every node cache the old password.
     for node in 0..count {
         two.cluster.login(node, "alice").await.close().await;
     }
@@ -350,7 +350,7 @@ async fn presence_of(client: &mut Raw) -> TimPresence {
     TimPresence::decode_payload(&frame.payload, client.encoding).unwrap()
 }
 
-async fn presence_reaches_those_it_names_and_all_friends(count: usize) {
+async fn presence_reaches_named_accounts_and_all_friends(count: usize) {
     let Two {
         cluster,
         alice,
@@ -375,7 +375,7 @@ async fn presence_reaches_those_it_names_and_all_friends(count: usize) {
     assert_eq!(seen.from_tid.as_ref().unwrap().node, alice);
     assert_eq!(seen.to_tid, Some(Tid::of(bob.as_str())));
     assert_eq!((seen.offline, seen.id, seen.to_list), (None, None, None));
-    // Named ones need not be friends.
+    // Named recipients need not be friends.
     presence.to_list = Some(vec![carol.clone(), bob.clone()]);
     one.send_struct(Command::Presence, &presence).await;
     for (client, account) in [(&mut other, &bob), (&mut third, &carol)] {
@@ -386,7 +386,7 @@ async fn presence_reaches_those_it_names_and_all_friends(count: usize) {
     presence.to_list = Some(vec!["QdH6CCms5EU".to_owned()]);
     one.send_struct(Command::Presence, &presence).await;
     assert_eq!(code(&one.ack(Command::Presence).await), Some(4106));
-    // The last session ends: friends are told, others are not.
+    // When the last session ends, only friends are notified.
     one.close().await;
     let gone = presence_of(&mut other).await;
     assert_eq!((gone.offline, gone.from_tid.unwrap().node), (Some(true), alice));

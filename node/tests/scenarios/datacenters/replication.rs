@@ -33,7 +33,7 @@ struct User {
 
 impl User {
     async fn new(deployment: &Deployment, site: usize, name: &str) -> Self {
-        // The registrar, east, and the data centre that asks both store the account before the answer.
+        // Both the registrar, east, and the requesting data centre store the account before the response.
         let id = deployment[site.max(WEST)].register(0, name).await;
         let raw = deployment[site].login(0, name).await;
         Self { id, raw }
@@ -163,7 +163,7 @@ fn texts(messages: &[TimMessage]) -> Vec<&str> {
         .collect()
 }
 
-/// Returns what must be equal in all data centres.
+/// Returns the fields that must be equal in all data centres.
 fn identities(messages: &[TimMessage]) -> Vec<[Option<i64>; 3]> {
     messages
         .iter()
@@ -251,7 +251,7 @@ async fn clients_in_different_data_centres_chat_and_move() {
     assert_eq!(texts(&bob.raw.offline().await), ["after the move"]);
     bob.raw.close().await;
 
-    // The message is still on its way when Bob logs in and asks for what he has missed.
+    // The message is still in flight when Bob logs in and requests his offline messages.
     deployment.delay(EAST, WEST, Duration::from_millis(200));
     alice.send(&bob_id, "in transit").await;
     let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;

@@ -142,7 +142,8 @@ async fn forged_events_in_a_room_have_no_effect() {
     Box::pin(check_that_naming_a_member_reveals_nothing(&net, name)).await;
 }
 
-/// A local user asks for a copy of a room that they are not in, and names an accomplice on another cluster as its member.
+/// A local user requests a copy of a room that they are not in, and names an accomplice on another cluster as its
+/// member.
 async fn check_that_naming_a_member_reveals_nothing(net: &Federation, name: RoomName) {
     let (outsider, accomplice) = (TestPeer::connect(net, ALPHA, 3).await, Master(6));
     let mut owner = Owner::register(net, ALPHA, "trudy").await;
@@ -161,7 +162,7 @@ async fn check_that_naming_a_member_reveals_nothing(net: &Federation, name: Room
     .await;
 }
 
-/// The liar holds Carol's first record, and asks about her conversation with Alice and about one that does not exist.
+/// The liar holds Carol's first record, and queries her conversation with Alice and one that does not exist.
 async fn check_that_a_former_host_learns_nothing(liar: &TestPeer, heads: &[EventRef]) {
     let refusal = ComparisonResult {
         status: comparison_result::Status::Refused.into(),
@@ -263,7 +264,7 @@ async fn check_sizes(liar: &TestPeer) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_are_limited_in_size_and_open_requests() {
+async fn non_friends_are_limited_in_size_and_open_requests() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
     let liar = TestPeer::connect(&net, ALPHA, 2).await;

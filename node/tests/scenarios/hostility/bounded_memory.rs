@@ -1,5 +1,5 @@
-//! What clients make a node hold is bounded in bytes, whatever they send and however slowly: each test holds a line of the table in
-//! docs/explanation/threat-model.md against the memory of a node's process.
+//! The memory that clients can make a node hold is bounded, whatever they send and however slowly. Each test checks a
+//! row of the table in docs/explanation/threat-model.md against the memory of a node's process.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -16,7 +16,7 @@ use tim_wire::{Command, Encoding, TimReq, WireStruct};
 
 const KIB: usize = 1 << 10;
 
-/// The most memory that a node's process has had, in KiB.
+/// Returns the peak resident memory of the first node, in KiB.
 fn peak_kib(cluster: &TestCluster) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -25,9 +25,9 @@ fn peak_kib(cluster: &TestCluster) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn thousands_of_half_frames_before_a_login_take_the_memory_that_is_stated() {
-    const STRANGERS: usize = 3_000;
-    /// docs/explanation/threat-model.md
+async fn partial_frames_before_login_stay_within_the_documented_memory() {
+    const CONNECTIONS: usize = 3_000;
+    /// The bound per connection in docs/explanation/threat-model.md.
     const STATED_KIB: usize = 48;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nlogin_timeout_millis = 300000\n".to_owned();
@@ -36,12 +36,12 @@ async fn thousands_of_half_frames_before_a_login_take_the_memory_that_is_stated(
     let mut alice = cluster.login(0, "alice").await;
     let port = cluster.nodes[0].client_port;
     let before = peak_kib(&cluster);
-    // Of a login of a mebibyte comes as much as is taken, or a good deal more; of a registration all but the last byte.
+    // A 1 MiB login is sent up to the login frame limit, or well beyond it. A registration lacks only its last byte.
     let login = socket::message(&vec![16; 1 << 20]);
     let request = b"POST /tim2 HTTP/1.1\r\nHost: a\r\nContent-Length: 8192\r\n\r\n";
     let registration = [&request[..], &[14; 8 * KIB - 1]].concat();
-    let mut strangers = Vec::with_capacity(STRANGERS);
-    for number in 0..STRANGERS {
+    let mut strangers = Vec::with_capacity(CONNECTIONS);
+    for number in 0..CONNECTIONS {
         let (mut stranger, sent) = match number % 4 {
             0 => (Socket::plain(port).await, &registration[..]),
             1 => (Socket::upgraded(port).await, &login[..8 * KIB - 1]),
@@ -50,24 +50,25 @@ async fn thousands_of_half_frames_before_a_login_take_the_memory_that_is_stated(
         stranger.send(sent).await;
         strangers.push(stranger);
     }
-    // Whatever was sent has been looked at when this is answered.
+    // By the time of this echo, the node has read everything that was sent.
     alice.say(&bob_id, "undisturbed").await;
     alice.message().await;
     let more = peak_kib(&cluster) - before;
     assert!(
-        more <= STRANGERS * STATED_KIB,
-        "{more} KiB for {STRANGERS} strangers, {} each",
-        more / STRANGERS
+        more <= CONNECTIONS * STATED_KIB,
+        "{more} KiB for {CONNECTIONS} strangers, {} each",
+        more / CONNECTIONS
     );
 }
 
-/// Largest frame of the two tests below, and how much of one is sent: with the default they would have to send gigabytes.
+/// The frame limit of the next two tests, and how much of a frame they send. With the default they would have to send
+/// gigabytes.
 const FRAME_BYTES_MAX: usize = 1 << 20;
 const SENT_BYTES: usize = 900 * KIB;
 const SENDERS: usize = 200;
 
-/// What a limit of so many mebibytes lets a node take: it, the frames at hand of each core, and what the allocator keeps of memory that
-/// was freed.
+/// Returns the memory bound for a limit: the limit plus the frames that each core is processing, doubled for freed
+/// memory that the allocator retains.
 fn stated_kib(limit_mib: usize) -> usize {
     let cores = std::thread::available_parallelism().unwrap().get();
     2 * (limit_mib * KIB + cores * 5 * FRAME_BYTES_MAX / KIB)
@@ -75,7 +76,7 @@ fn stated_kib(limit_mib: usize) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn large_frames_that_never_end_take_the_memory_that_is_stated() {
+async fn unfinished_large_frames_stay_within_the_documented_memory() {
     const LIMIT_MIB: usize = 16;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
@@ -112,7 +113,7 @@ async fn large_frames_that_never_end_take_the_memory_that_is_stated() {
     );
 }
 
-/// Keeps everybody from writing to the only database until it is dropped.
+/// Holds the write lock of the only database until it is dropped.
 struct Lock(
     Option<std::sync::mpsc::Sender<()>>,
     Option<std::thread::JoinHandle<()>>,
@@ -134,7 +135,7 @@ impl Lock {
                 false
             };
             let runtime = tokio::runtime::Runtime::new().unwrap();
-            // The node writes as well, and may be faster many times.
+            // The node also writes, and may win the lock many times.
             while held.lock().unwrap().is_some() {
                 let changed = runtime.block_on(database.change_account(epoch, &account, &change));
                 assert!(
@@ -168,7 +169,7 @@ async fn is_refused(sender: &mut Raw, command: Command) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
+async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
     const LIMIT_MIB: usize = 16;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
@@ -192,12 +193,12 @@ async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
         if command == Command::Message {
             sender.say(&bob, &text).await;
         } else {
-            // In two messages, of which the first looks small.
+            // Sends two WebSocket messages, the first of which is small.
             let frame = big_frame(command, &bob, text.as_bytes());
             sender.send(frame.slice(..20)).await;
             sender.send(frame.slice(20..)).await;
         }
-        // One after the other as far as the machine keeps up, since frames on their way have a limit of their own.
+        // Sends one at a time if the machine keeps up, because inbound frames have their own limit.
         if !is_refused(&mut sender, command).await {
             waiting.push((sender, command));
         }
@@ -226,9 +227,9 @@ async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in_the_way_of_messages() {
+async fn oldest_stalled_request_is_evicted() {
     const ASKING: usize = 12;
-    /// Each counts four times its size.
+    /// Each request counts as four times its size.
     const ROOM_FOR: usize = 2;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\ninbound_bytes_per_node_max = {}\n", 16 << 20);
@@ -262,7 +263,7 @@ async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in
         let mut left = Vec::new();
         for mut client in asking {
             match tokio::time::timeout(Duration::from_millis(20), client.closed()).await {
-                // Where some of its frame is still unread the system resets the connection, and nothing is told.
+                // If part of the frame is unread, the kernel resets the connection, and there is no close code.
                 Ok(code) => assert!(code.is_none_or(|code| code == 1013), "{code:?}"),
                 Err(_) => left.push(client),
             }
@@ -279,15 +280,15 @@ async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn live_streams_that_nobody_reads_take_the_memory_that_is_stated() {
+async fn unread_live_streams_stay_within_the_documented_memory() {
     const MIB: usize = KIB * KIB;
     const VIEWERS: usize = 32;
-    /// Nearly the largest frame, and more than a socket takes by itself.
+    /// Nearly the largest frame, and more than a socket buffers.
     const FRAME: usize = 8 * MIB - KIB;
     const UNREAD_MAX: usize = 32 * MIB;
-    /// docs/explanation/threat-model.md: live streams on their way, and the frames at hand of each core.
-    const ON_THEIR_WAY: usize = 16 * MIB;
-    const AT_HAND: usize = 40 * MIB;
+    /// From docs/explanation/threat-model.md: stream frames in flight, and the frames that each core is processing.
+    const IN_FLIGHT: usize = 16 * MIB;
+    const PER_CORE: usize = 40 * MIB;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\noutbound_bytes_per_node_max = {UNREAD_MAX}\n");
     cluster.run_all().await;
@@ -302,20 +303,20 @@ async fn live_streams_that_nobody_reads_take_the_memory_that_is_stated() {
         let mut viewer = cluster.login(0, &name).await;
         let room = owner.create_room().await;
         assert!(viewer.subscribe(&room, true).await.ok);
-        // One is being written, and one waits.
+        // One frame is being written, and one is queued.
         for _ in 0..2 {
             owner.push(&room, &frame).await;
             owner.ping().await;
         }
         viewers.push(viewer);
     }
-    // Who came last is in nobody's way. It hears nothing before all that was pushed earlier has been handed on.
+    // The last viewer is not evicted. It receives its frame only after all earlier pushes have been forwarded.
     let heard = viewers.last_mut().unwrap().stream().await;
     assert_eq!(heard.body.len(), FRAME);
     let more = peak_kib(&cluster) - before;
     let cores = std::thread::available_parallelism().unwrap().get();
-    let stated = (UNREAD_MAX + ON_THEIR_WAY + cores * AT_HAND) / KIB;
-    // The allocator keeps some of what was freed.
+    let stated = (UNREAD_MAX + IN_FLIGHT + cores * PER_CORE) / KIB;
+    // The allocator retains some freed memory.
     assert!(
         more <= 2 * stated,
         "{more} KiB for {VIEWERS} viewers; {stated} are stated"

@@ -1,4 +1,4 @@
-//! The routes of the chat page: what is served, under which policy, and that it can be switched off.
+//! The routes of the chat page: its files, their content security policy, and disabling the page.
 
 use crate::support;
 use crate::support::{TestCluster, http};
@@ -45,7 +45,7 @@ fn assert_within_budgets(sizes: &BTreeMap<String, (usize, bool)>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
+async fn page_and_linked_files_have_type_policy_and_etag() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let (_, start) = http::get(port, "/").await.unwrap();
@@ -129,7 +129,7 @@ async fn other_paths_and_methods_are_redirected_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_version() {
+async fn about_reports_registration_node_names_and_page_version() {
     let cluster = TestCluster::start(2, &["d0"]).await;
     let about = async |port| {
         let (code, text) = http::get(port, "/chat/about").await.unwrap();
@@ -155,7 +155,7 @@ async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_ve
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_can_be_switched_off() {
+async fn page_can_be_disabled() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();
     cluster.run_all().await;

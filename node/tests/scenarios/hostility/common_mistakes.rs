@@ -1,4 +1,4 @@
-//! What who writes a client gets wrong at first, and whether the answer alone tells what it was and what to do.
+//! Common mistakes of client authors. Each error must state the cause and the remedy.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -9,13 +9,13 @@ use tim_wire::frame::client_frame;
 use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Encoding, Tid, TimAck, TimMessage, TimReq, WireStruct};
 
-/// Small, so that what is too large fits into the buffers of a socket.
+/// Small, so that an oversized frame fits into a socket's buffers.
 const FRAME_BYTES_MAX: usize = 4_096;
 
-/// What a frame is answered with.
+/// The expected error.
 struct Answer {
     code: i32,
-    /// What has to be in the text: the cause, and the way out.
+    /// The cause and the remedy, which the error text must contain.
     told: [&'static str; 2],
 }
 
@@ -48,7 +48,7 @@ fn thrift(command: Command, payload: &impl WireStruct) -> (Command, Bytes) {
 
 type Mistake = ((Command, Bytes), Answer);
 
-/// Messages that say too little, or go where they may not.
+/// Returns messages that are incomplete or have a forbidden recipient.
 fn wrong_messages(bob: &str, stranger: &str, room: &str) -> Vec<Mistake> {
     let to = |account: &str| TimMessage::direct(account, operation::NORMAL);
     let into_room = TimMessage {
@@ -62,22 +62,22 @@ fn wrong_messages(bob: &str, stranger: &str, room: &str) -> Vec<Mistake> {
         ..to(bob)
     };
     vec![
-        // A name in place of an id.
+        // A name instead of an ID.
         (
             thrift(Command::Message, &to("bob")),
             answer(4106, ["use the account ID", "n in the registration"]),
         ),
-        // Writing to somebody before the two are friends.
+        // A message to a non-friend.
         (
             thrift(Command::Message, &to(stranger)),
             answer(4105, ["not friends", "command 41 with rtype 4"]),
         ),
-        // Writing into a room without being in it.
+        // A room message from a non-member.
         (
             thrift(Command::Message, &into_room),
             answer(4105, ["not in the room", "command 41 with rtype 9"]),
         ),
-        // The kind of message left at 0.
+        // `msType` left at 0.
         (
             thrift(Command::Message, &of_no_kind),
             answer(4104, ["message.msType: 0", "2 (to an account)"]),
@@ -85,7 +85,7 @@ fn wrong_messages(bob: &str, stranger: &str, room: &str) -> Vec<Mistake> {
     ]
 }
 
-/// Requests that leave something out.
+/// Returns requests that are incomplete or wrongly encoded.
 fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
     let by_id = TimMessage {
         id: Some(7),
@@ -94,22 +94,22 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
     let json = client_frame(Command::Message, Encoding::Thrift, b"{\"msType\": 2}");
     let ended_as_text = [&[Command::BigBinary.number()][..], bob.as_bytes(), b"|data"].concat();
     vec![
-        // Asking to be friends without the text, which may be empty and not absent.
+        // A friend request without its text, which may be empty but not absent.
         (
             thrift(Command::Business, &business(business::ADD_ROSTER, stranger)),
             answer(4104, ["request.reqStr: missing", "it may be empty"]),
         ),
-        // Taking a message back by its id in place of its number.
+        // A revocation by `id` instead of `mid`.
         (
             thrift(Command::RevokeMessage, &by_id),
             answer(4104, ["message.mid: missing", "number of the message"]),
         ),
-        // JSON without the bit that says so.
+        // JSON without the JSON bit.
         (
             (Command::Message, json),
             answer(4104, ["cannot decode the payload", "type 90"]),
         ),
-        // Bytes whose target ends as that of a text does.
+        // Binary data with the target separator of text data.
         (
             (Command::BigBinary, ended_as_text.into()),
             answer(
@@ -121,7 +121,7 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn common_mistakes_are_understood_from_their_answers_alone() {
+async fn errors_for_common_mistakes_state_cause_and_remedy() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");
     cluster.run_all().await;
@@ -145,7 +145,7 @@ async fn common_mistakes_are_understood_from_their_answers_alone() {
     }
     alice.ping().await;
 
-    // A frame that is larger than the server takes.
+    // A frame above the limit.
     alice.send(vec![0; FRAME_BYTES_MAX + 1].into()).await;
     let frame = alice.frame(Command::Ack).await;
     let ack = TimAck::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
@@ -169,7 +169,7 @@ async fn common_mistakes_are_understood_from_their_answers_alone() {
     .await;
     says(&taken, &answer(4101, ["the name is taken", "log in"]));
 
-    // Speaking before logging in.
+    // A message before the login.
     let mut early = Raw::connect(port).await;
     early.say(&bob, "hello").await;
     let (code, text) = early.closed_because().await.unwrap();

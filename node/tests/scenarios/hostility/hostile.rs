@@ -1,5 +1,5 @@
-//! Clients that mean harm, or are broken: each is answered as the protocol says or cut off, nothing hangs, the others
-//! chat on, and nothing of it is worth a line in the log above INFO.
+//! Hostile and broken clients get the protocol's error or are disconnected. Other clients keep chatting, and nothing is
+//! logged above INFO.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -13,7 +13,7 @@ use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, WireStruct};
 use tokio::sync::{mpsc, oneshot};
 
-/// Two friends who chat while others do harm.
+/// A node with two friends whose chat must stay undisturbed.
 struct Peaceful {
     cluster: TestCluster,
     alice: Raw,
@@ -43,7 +43,7 @@ impl Peaceful {
         self.cluster.nodes[0].client_port
     }
 
-    /// A message from one to the other.
+    /// Checks that a message from Alice reaches Bob.
     async fn chats(&mut self, text: &str) {
         self.alice.say(&self.bob_id, text).await;
         assert_eq!(self.bob.message().await.data_string.as_deref(), Some(text));
@@ -57,7 +57,7 @@ impl Peaceful {
     }
 }
 
-/// The code of the closing frame at the end of what a server has sent.
+/// Returns the code of the close frame at the end of `bytes`.
 fn close_code(bytes: &[u8]) -> Option<u16> {
     let begins = |rest: &&[u8]| rest[0] == 0x88 && usize::from(rest[1]) == rest.len() - 2;
     let frame = (0..bytes.len().saturating_sub(3))
@@ -67,7 +67,7 @@ fn close_code(bytes: &[u8]) -> Option<u16> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_but_login_and_ping_is_taken_before_a_login() {
+async fn only_login_and_ping_are_accepted_before_login() {
     let mut peaceful = Peaceful::begin("").await;
     let port = peaceful.port();
     let strangers = (0..=127_u8).filter(|number| ![13, 16].contains(number));
@@ -85,7 +85,7 @@ async fn nothing_but_login_and_ping_is_taken_before_a_login() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn broken_frames_are_cut_off_and_half_ones_hold_up_nobody() {
+async fn malformed_and_partial_frames_close_only_their_connection() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 5000\n").await;
     let port = peaceful.port();
     let broken: [(&str, &[u8], Option<u16>); 6] = [
@@ -133,7 +133,7 @@ async fn a_frame_that_is_too_large_is_refused_before_it_is_read() {
         let text = String::from_utf8_lossy(&said).into_owned();
         assert!(text.contains("TIM-P107 limits.frame_bytes_max is 4096"), "{text}");
     }
-    // After login as well, whatever came before; a message in pieces is no way round.
+    // The limit also applies after a login, and to fragmented messages.
     let mut client = peaceful.cluster.login(0, "mallory").await;
     client.send(vec![90; 5_000].into()).await;
     let frame = client.frame(Command::Ack).await;
@@ -151,7 +151,7 @@ async fn a_frame_that_is_too_large_is_refused_before_it_is_read() {
     let (code, body) = http::request(port, "POST", "/tim2", &[14; 5_000]).await.unwrap();
     assert_eq!(code, 413);
     assert!(String::from_utf8_lossy(&body).starts_with("TIM-P107"));
-    // As large as it may be.
+    // A frame of exactly the limit is accepted.
     let mut client = Raw::connect(port).await;
     client.login("mallory", "secret").await;
     client.send(vec![90; 4_096].into()).await;
@@ -161,7 +161,7 @@ async fn a_frame_that_is_too_large_is_refused_before_it_is_read() {
     peaceful.nothing_is_logged();
 }
 
-/// Payloads that are no struct in their encoding.
+/// Returns payloads that are not a valid struct in their encoding.
 fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
     let nested = |depth: usize| {
         let mut text = "{\"msType\":2,\"odType\":1,\"extend\":".to_owned();
@@ -169,7 +169,7 @@ fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
         text.into_bytes()
     };
     let in_lists = |depth: u8| {
-        // Lists in lists, as a field that nobody knows.
+        // Nested lists in an unknown field.
         let mut bytes = vec![0xf9];
         bytes.extend(std::iter::repeat_n(0x19, usize::from(depth)));
         bytes
@@ -187,7 +187,7 @@ fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
         (Encoding::Json, vec![0xff; 1_000]),
         (Encoding::Json, Vec::new()),
         (Encoding::Thrift, in_lists(250)),
-        // A text of four thousand million bytes; a list of as many.
+        // A string and a list that each claim a length of four billion.
         (Encoding::Thrift, vec![0x18, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         (Encoding::Thrift, vec![0x19, 0xf8, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         (Encoding::Thrift, vec![0x18, 2, 0xc3, 0x28, 0]),
@@ -195,7 +195,7 @@ fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn payloads_that_make_no_sense_are_answered() {
+async fn malformed_payloads_get_an_error() {
     let mut peaceful = Peaceful::begin("[limits]\nlogin_frame_bytes_max = 262144\n").await;
     let mut client = peaceful.cluster.login(0, "mallory").await;
     let payloads = nonsense();
@@ -210,7 +210,7 @@ async fn payloads_that_make_no_sense_are_answered() {
     for (place, (encoding, payload)) in payloads.iter().enumerate() {
         for command in commands {
             client.send(client_frame(command, *encoding, payload)).await;
-            // Frames are handled in order, so the answer stands before that of the ping.
+            // Frames are handled in order, so the error precedes the response to the ping.
             let ping = empty_client_frame(Command::Ping, Encoding::Thrift);
             client.send(ping).await;
             let mut answers = Vec::new();
@@ -222,7 +222,7 @@ async fn payloads_that_make_no_sense_are_answered() {
                 answers.push(TimAck::decode_payload(&frame.payload, Encoding::Thrift).unwrap());
             }
             let code = answers.first().and_then(|ack| ack.error.as_ref()?.code);
-            // A presence to all friends needs no field that could be wrong.
+            // A broadcast presence has no required field.
             let may_be_fine = command == Command::BroadcastPresence;
             let refused = code.is_some_and(|code| (4_104..=4_113).contains(&code));
             assert!(refused || may_be_fine, "{place} {command:?}: {answers:?}");
@@ -262,7 +262,7 @@ async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
         in_json.offline().await;
         *session = in_json;
     }
-    // Either of the two maps alone would do.
+    // Each map alone is within the limit.
     let keys = || (0..ENTRIES).map(|number| format!("{number:x}"));
     let crowded = TimMessage {
         extend: Some(keys().map(|key| (key, String::new())).collect()),
@@ -279,14 +279,14 @@ async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hundreds_who_never_log_in_keep_nobody_out() {
+async fn hundreds_of_unauthenticated_connections_block_no_login() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 4000\n").await;
     let port = peaceful.port();
     let mut strangers = Vec::new();
     for number in 0..600 {
         strangers.push(match number % 3 {
             0 => Socket::upgraded(port).await,
-            // Neither says what it wants.
+            // These two never complete an HTTP request.
             1 => Socket::plain(port).await,
             _ => {
                 let mut half = Socket::plain(port).await;
@@ -307,7 +307,7 @@ async fn hundreds_who_never_log_in_keep_nobody_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_strangers_yield_to_newcomers() {
+async fn idle_unauthenticated_connection_is_evicted_at_limit() {
     let limits = "[limits]\nunauthenticated_max = 20\n[sessions]\nlogin_timeout_millis = 300000\n";
     let mut peaceful = Peaceful::begin(limits).await;
     let port = peaceful.port();
@@ -320,7 +320,7 @@ async fn silent_strangers_yield_to_newcomers() {
     }
     peaceful.cluster.login(0, "mallory").await.ping().await;
     assert_eq!(close_code(&strangers.remove(0).rest().await), Some(1013));
-    // Each registers and logs in while all places are taken: the oldest go, and no more than are needed.
+    // Each registration arrives at the limit. Only as many of the oldest connections as necessary are evicted.
     for number in 0..3 {
         peaceful.cluster.register(0, &format!("user{number}")).await;
     }
@@ -338,7 +338,7 @@ async fn silent_strangers_yield_to_newcomers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_its_login_yields_to_nobody() {
+async fn connection_with_a_pending_login_is_not_evicted() {
     let (asked, mut waiting) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
     let answer = move |body: String| async move {
         if body.contains("mallory") {
@@ -363,14 +363,14 @@ async fn who_waits_for_its_login_yields_to_nobody() {
         .await;
     let answer_first = waiting.recv().await.unwrap();
     let mut silent = Socket::upgraded(port).await;
-    // It came later, and goes first.
+    // The idle connection is newer, but is evicted first.
     let mut second = Raw::connect(port).await;
     assert_eq!(close_code(&silent.rest().await), Some(1013));
     second
         .send_struct(Command::Auth, &raw::auth("mallory", "wrong"))
         .await;
     let answer_second = waiting.recv().await.unwrap();
-    // Now there is nobody who could yield.
+    // Both connections have a pending login, so neither can be evicted.
     let (code, body) = upgrade(port).await;
     assert_eq!(code, 503, "{body}");
     assert!(body.contains("TIM-N113") && body.contains("limits.unauthenticated_max"));
@@ -378,7 +378,8 @@ async fn who_waits_for_its_login_yields_to_nobody() {
     assert!(first.ack(Command::Auth).await.ok);
     answer_second.send(()).unwrap();
     assert!(!second.ack(Command::Auth).await.ok);
-    // Its turn has come again: one finds the place of the first, the next one its place.
+    // After its failed login, the second can be evicted. One new connection takes the first's slot, and the next evicts
+    // the second.
     let _newcomer = Raw::connect(port).await;
     let _another = Raw::connect(port).await;
     assert_eq!(second.closed().await, Some(1013));
@@ -387,7 +388,7 @@ async fn who_waits_for_its_login_yields_to_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_sessions_than_there_is_room_for_are_turned_away() {
+async fn login_beyond_the_connection_limit_is_closed() {
     let mut peaceful = Peaceful::begin("[limits]\nconnections_max = 30\n").await;
     let port = peaceful.port();
     let mut sessions = Vec::new();
@@ -396,7 +397,7 @@ async fn more_sessions_than_there_is_room_for_are_turned_away() {
         peaceful.cluster.register(0, &name).await;
         sessions.push(peaceful.cluster.login(0, &name).await);
     }
-    // After an answer 503 timgo would never come back.
+    // The upgrade succeeds, because timgo never reconnects after status 503.
     let mut late = Raw::connect(port).await;
     late.send_struct(Command::Auth, &raw::auth("user0", "secret"))
         .await;
@@ -414,7 +415,7 @@ async fn more_sessions_than_there_is_room_for_are_turned_away() {
     peaceful.nothing_is_logged();
 }
 
-/// Asks for an upgrade; the code and the text of the answer.
+/// Requests a WebSocket upgrade, and returns the status and the text of the response.
 async fn upgrade(port: u16) -> (u16, String) {
     let mut socket = Socket::plain(port).await;
     let request = "GET /tim HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
@@ -425,9 +426,9 @@ async fn upgrade(port: u16) -> (u16, String) {
     (code.unwrap_or_else(|| panic!("no code in {said}")), said)
 }
 
-/// One and a half frames come in the same packet as the request, before they are asked for.
+/// One and a half frames arrive in the same packet as the upgrade request.
 #[tokio::test(start_paused = true)]
-async fn who_does_not_wait_for_the_upgrade_loses_nothing() {
+async fn frames_sent_with_the_upgrade_request_are_handled() {
     const PING: u8 = 0x89;
     const PONG: u8 = 0x8a;
     let peaceful = Peaceful::begin("").await;
@@ -443,7 +444,7 @@ async fn who_does_not_wait_for_the_upgrade_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_does_not_arrive_is_given_up() {
+async fn incomplete_http_request_times_out() {
     let mut peaceful = Peaceful::begin("").await;
     let mut idle = Socket::plain(peaceful.port()).await;
     idle.send(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
@@ -452,7 +453,7 @@ async fn a_request_that_does_not_arrive_is_given_up() {
         .await;
     peaceful.chats("undisturbed").await;
     let said = String::from_utf8_lossy(&slow.rest().await).into_owned();
-    // Nor is one waited for that never comes after another.
+    // An idle keep-alive connection is closed too.
     let answered = String::from_utf8_lossy(&idle.rest().await).into_owned();
     assert!(answered.starts_with("HTTP/1.1 200"), "{answered}");
     assert!(
@@ -463,7 +464,7 @@ async fn a_request_that_does_not_arrive_is_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
+async fn flood_is_rate_limited_with_a_retry_time_and_spares_others() {
     const BURST: usize = 50;
     const FLOOD: usize = 2_000;
     let limits = format!("[limits]\nsession_requests_per_second = {BURST}\n");
@@ -476,7 +477,7 @@ async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
         for number in 1..=i64::try_from(FLOOD).unwrap() {
             mallory.say_with_id(&bob, "flood", Some(number)).await;
         }
-        // Bob is no friend: what passes is refused for that, with another code.
+        // Bob is not Mallory's friend, so messages within the rate limit are refused with another code.
         for _ in 0..FLOOD {
             let ack = mallory.ack(Command::Message).await;
             assert!(ack.t2.is_some_and(|id| id > 0), "the message is named");
@@ -512,7 +513,7 @@ async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_questions_at_once_are_all_answered() {
+async fn burst_of_queries_is_delayed_not_refused() {
     const FRIENDS: usize = 40;
     let peaceful = Peaceful::begin("[limits]\nsession_requests_per_second = 20\n").await;
     let mut mallory = peaceful.cluster.login(0, "mallory").await;
@@ -535,7 +536,7 @@ async fn many_questions_at_once_are_all_answered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_that_would_wait_too_long_is_refused() {
+async fn query_that_would_wait_too_long_is_refused() {
     const DEVICES: usize = 12;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
@@ -555,7 +556,7 @@ async fn a_question_that_would_wait_too_long_is_refused() {
     for device in &mut devices {
         device.send_struct(Command::Nodes, &profile).await;
     }
-    // Two at once, and two more in each of the seconds that they may wait.
+    // Two queries pass at once, and two more for each second that a query may wait.
     let (mut answered, mut refused) = (0, 0);
     for device in &mut devices {
         let answer = device.frame_where(|_| true).await;
@@ -606,11 +607,11 @@ async fn all_sessions_of_an_account_share_its_rate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_read_its_answers_is_not_read_either() {
+async fn node_stops_reading_from_a_client_that_does_not_read() {
     let mut peaceful =
         Peaceful::begin("[limits]\noutbound_bytes_max = 65536\nframe_bytes_max = 1024\nsession_requests_per_second = 0\naccount_requests_per_second = 0\n").await;
     let mut mallory = peaceful.cluster.login(0, "mallory").await;
-    // Each is answered with an error of a hundred bytes. What nobody reads stays in the sockets, and then here.
+    // Each frame gets an error of about 100 bytes. Unread errors fill the socket buffers, and then the node's queue.
     let mut stream = TimMessage::direct("", operation::STREAM);
     stream.data_string = Some("x".repeat(500));
     let frame: Bytes = client_frame(
@@ -631,7 +632,7 @@ async fn who_does_not_read_its_answers_is_not_read_either() {
     }
     assert!(sent < 400_000, "the server stops to read");
     peaceful.chats("undisturbed").await;
-    // It reads at last: every frame that went out whole has its answer.
+    // Once the client reads, every frame that was sent completely has its response.
     for _ in 0..sent {
         assert_eq!(
             mallory.ack(Command::Message).await.error.unwrap().code,
@@ -642,7 +643,7 @@ async fn who_does_not_read_its_answers_is_not_read_either() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_found_a_session_guesses_its_password_no_faster_than_others() {
+async fn password_change_attempts_share_the_failed_login_limit() {
     let mut peaceful = Peaceful::begin("[limits]\nfailed_logins_per_address_per_minute = 1\n").await;
     let found = &mut peaceful.alice;
     for (guess, codes) in [
@@ -667,7 +668,7 @@ async fn who_found_a_session_guesses_its_password_no_faster_than_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn guessing_passwords_is_slowed_down_and_switched_off_commands_are_told() {
+async fn logins_and_registrations_are_rate_limited_and_disabled_commands_refused() {
     let extra = "[limits]\nfailed_logins_per_address_per_minute = 10\nregistrations_per_address_per_minute = 5\n\
                  [sessions]\ncommands_off = [15, 21, 42, 95]\n";
     let mut peaceful = Peaceful::begin(extra).await;
@@ -688,10 +689,10 @@ async fn guessing_passwords_is_slowed_down_and_switched_off_commands_are_told() 
     }
     assert_eq!(codes[..10], [4105; 10]);
     assert_eq!(codes[10], 5104);
-    // Who has logged in lately gets in from the same address.
+    // An account with a recent login can still log in from that address.
     peaceful.bob.close().await;
     peaceful.bob = peaceful.cluster.login(0, "bob").await;
-    // Three are registered already.
+    // Three accounts are registered already.
     let register = async |name: &str| {
         let auth = raw::auth(name, "secret");
         raw::post(port, Command::Register, Encoding::Json, &auth).await

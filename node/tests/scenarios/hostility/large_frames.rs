@@ -1,4 +1,4 @@
-//! What is large reaches whom it is for, in frames that every client takes, and holds nobody else up.
+//! Large content reaches its recipients in frames that every client accepts, without delaying other clients.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -13,15 +13,15 @@ use tim_wire::{
 use tokio::time::Instant;
 
 const KIB: usize = 1 << 10;
-/// Largest frame that some clients take.
+/// The largest frame that some clients accept.
 const SMALL_FRAME: usize = 8 * KIB;
 
 #[tokio::test(start_paused = true)]
-async fn a_login_is_small_and_what_follows_it_may_be_large() {
+async fn login_frame_limit_does_not_apply_to_pipelined_frames() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
-    // As programs do that do not wait for the answer to their login.
+    // Some clients do not wait for the login's ack.
     let mut alice = Raw::connect(port).await;
     alice
         .send_struct(Command::Auth, &raw::auth("alice", "secret"))
@@ -49,18 +49,18 @@ async fn a_login_is_small_and_what_follows_it_may_be_large() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_that_stands_still_is_given_up() {
+async fn stalled_frame_times_out() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
     let begun = Instant::now();
-    // A big-data frame of 1,000 bytes, of which half comes, and then nothing but pings.
+    // Half of a 1,000-byte big-data frame, followed only by pings.
     let mut alice = cluster.login(0, "alice").await;
     let mut first = vec![0x60, 0, 0, 0x03, 0xe8];
     first.resize(500, b'x');
     alice.send(first.into()).await;
-    // Half a message below the frames.
+    // Half of a WebSocket message.
     let mut bob = Socket::upgraded(port).await;
     let login = raw::auth("bob", "secret").encode_payload(Encoding::Thrift);
     bob.send_message(&[&[Command::Auth.number()][..], &login].concat())
@@ -84,7 +84,7 @@ async fn a_frame_that_stands_still_is_given_up() {
     alice.ping().await;
 }
 
-/// Messages of so many KiB from one friend to the other.
+/// Sends messages of these sizes from Alice to Bob, and returns Alice's ID.
 async fn talk(cluster: &TestCluster, kibibytes: &[usize]) -> String {
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
@@ -97,7 +97,7 @@ async fn talk(cluster: &TestCluster, kibibytes: &[usize]) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
+async fn websocket_lengths_use_the_shortest_encoding() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
@@ -105,7 +105,7 @@ async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
     let login = raw::auth("bob", "secret").encode_payload(Encoding::Thrift);
     bob.send_message(&[&[Command::Auth.number()][..], &login].concat())
         .await;
-    // Around the lengths at which the form of the length changes, and another way is taken.
+    // These sizes surround the points where the length encoding or the node's write path changes.
     for text_bytes in [20, 60, 200, 3_900, 4_200, 20_000, 65_400, 65_600, 200_000] {
         alice.say(&bob_id, &"x".repeat(text_bytes)).await;
         while bob.frame().await.1.len() < text_bytes {}
@@ -113,7 +113,7 @@ async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waited_comes_in_frames_that_every_client_takes() {
+async fn offline_batches_fit_small_frames() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     talk(&cluster, &[1, 2, 3, 3, 20, 1, 1]).await;
     let mut bob = cluster.login(0, "bob").await;
@@ -133,9 +133,10 @@ async fn what_waited_comes_in_frames_that_every_client_takes() {
     assert_eq!(batches, [3, 1, 1, 2]);
 }
 
-/// Logs in until a message of 2 KiB has come, with a client that closes over frames larger than it takes; the lengths of all in KiB.
+/// Reconnects until the 2 KiB message has arrived, closing on every frame above `frame_bytes_max`. Returns the sizes of
+/// the received messages, in KiB.
 async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> Vec<usize> {
-    /// What has been confirmed is saved behind the end of a session, and the next one may be faster.
+    /// Confirmations are saved after a session ends, so the next login may get the same messages again.
     const LOGINS_MAX: usize = 100;
     let mut sizes = Vec::new();
     for _ in 0..LOGINS_MAX {
@@ -144,7 +145,7 @@ async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> 
         loop {
             let frame = bob.frame(Command::OfflineMessages).await;
             if frame.payload.len() + 5 > frame_bytes_max {
-                // As Tomcat does, with which atim is built.
+                // Tomcat, which atim uses, closes like this.
                 bob.close_with(1009).await;
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 break;
@@ -162,13 +163,13 @@ async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> 
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
+async fn message_is_truncated_after_a_close_with_1009() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[3, 20, 2]).await;
     let mut sizes = read_in_small_frames(&cluster, SMALL_FRAME).await;
     sizes.dedup();
     assert_eq!(sizes, [3, 1, 2]);
-    // It is lost to nobody who can take it.
+    // A client that accepts large frames still finds it in history.
     let request = TimReq {
         rtype: Some(1),
         node: Some(alice_id),
@@ -181,7 +182,7 @@ async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_closes_over_it_again_gets_what_follows() {
+async fn message_is_skipped_after_repeated_closes_with_1009() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra =
         "[sessions]\nlogin_interval_seconds = 0\n[limits]\natim_frame_bytes_max = 32768\n".to_owned();
@@ -197,7 +198,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[700, 1, 700, 1, 3_000, 700, 1, 1]).await;
     let mut bob = cluster.login(0, "bob").await;
-    // As webtim does: from the smallest number that it has.
+    // Pages as webtim does, from the lowest `mid` that it has.
     let (mut oldest, mut sizes) = (0, Vec::new());
     loop {
         let request = TimReq {
@@ -227,7 +228,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_profiles_of_any_number_are_answered_in_small_frames() {
+async fn many_profiles_are_returned_in_small_frames() {
     const NAMES: usize = 150;
     let cluster = TestCluster::start(1, &["d0"]).await;
     let mut asked = Vec::new();
@@ -246,7 +247,7 @@ async fn the_profiles_of_any_number_are_answered_in_small_frames() {
     };
     client.send_struct(Command::Nodes, &change).await;
     assert!(client.ack(Command::Nodes).await.ok);
-    // A whole room's members, of which most have never said anything about themselves.
+    // As many IDs as a large room has members. Most have no profile.
     let strangers = (0..5_000).map(|number| format!("nobody{number}"));
     let query = TimNodes {
         ntype: node_kind::USER_INFO,
@@ -266,7 +267,7 @@ async fn the_profiles_of_any_number_are_answered_in_small_frames() {
     told.sort();
     asked.sort();
     assert_eq!(told, asked);
-    // Nothing more comes, and whoever asks for nobody is told so.
+    // No further frame follows. A query for only unknown accounts gets an empty map.
     client.ping().await;
     let nobody = TimNodes {
         ntype: node_kind::USER_INFO,
@@ -279,7 +280,7 @@ async fn the_profiles_of_any_number_are_answered_in_small_frames() {
     assert_eq!(nodes.usermap, Some([].into()));
 }
 
-/// A session of a client that does as atim.
+/// Logs in with a client that behaves like atim.
 async fn like_atim(cluster: &TestCluster, name: &str) -> Raw {
     let mut client = Raw::connect(cluster.nodes[0].client_port).await;
     client.is_like_atim = true;
@@ -288,7 +289,7 @@ async fn like_atim(cluster: &TestCluster, name: &str) -> Raw {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
+async fn atim_client_never_gets_a_large_frame() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[1, 20, 2]).await;
     let mut alice = cluster.login(0, "alice").await;
@@ -339,7 +340,7 @@ async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_of_any_length_is_answered_in_small_frames() {
+async fn long_list_is_returned_in_small_frames() {
     const NAMES: usize = 300;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
@@ -383,7 +384,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     alice.message().await;
     let mut bob = cluster.login(0, "bob").await;
     bob.ask_offline().await;
-    // Longer than a node waits for a confirmation, twice: more than its socket takes is still on the way.
+    // Twice the confirmation timeout passes while the message, which exceeds the socket buffers, is still in flight.
     cluster.advance(Duration::from_secs(22)).await;
     let frame = bob.frame(Command::OfflineMessages).await;
     bob.confirm(frame.sync_id.unwrap()).await;
@@ -397,8 +398,8 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn files_reach_whole_who_reads_slower_than_they_are_sent() {
-    /// Together more than a socket holds, and less than may wait for a session.
+async fn slow_reader_gets_all_big_data() {
+    /// Together more than a socket buffers, and less than a session's queue holds.
     const PIECES: u8 = 120;
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -409,7 +410,7 @@ async fn files_reach_whole_who_reads_slower_than_they_are_sent() {
             .send_big(Command::BigBinary, &bob_id, &vec![piece; 100_000])
             .await;
     }
-    // Everything is on its way, and nothing of it has been read.
+    // The node has accepted every piece, and Bob has read none.
     alice.ping().await;
     for piece in 0..PIECES {
         let (from, data) = bob.big(Command::BigBinary).await;

@@ -14,7 +14,7 @@ use tim_wire::structs::business::{
 };
 use tim_wire::{Command, Encoding, TimPresence};
 
-/// Alice and Bob are friends, and Eve is a stranger to both.
+/// Starts a node on which Alice and Bob are friends, and Eve has no friends.
 async fn people(limits: &str) -> People {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\n{limits}\n");

@@ -124,7 +124,7 @@ async fn await_offset(port: u16, path: &str, expected: usize) {
 }
 
 /// Uploads a file through two nodes, over a broken connection and past a request that is still open.
-async fn upload_with_trouble(cluster: &TestCluster, size: usize) {
+async fn upload_with_interruptions(cluster: &TestCluster, size: usize) {
     let (ports, content) = ([0, 1].map(|node| cluster.nodes[node].client_port), content(size));
     let mut alice = Alice::register(cluster).await;
     let upload = alice.reserve(size).await;
@@ -164,7 +164,7 @@ async fn upload_with_trouble(cluster: &TestCluster, size: usize) {
 async fn upload_resumes_on_another_node_and_leaves_one_file() {
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_attachments("");
     cluster.run_all().await;
-    Box::pin(upload_with_trouble(&cluster, 2 * PART + 100)).await;
+    Box::pin(upload_with_interruptions(&cluster, 2 * PART + 100)).await;
     assert_eq!(cluster.attachment_files().len(), 1);
 }
 
@@ -174,7 +174,7 @@ async fn full_upload_resumes_on_s3_and_leaves_one_object() {
     let s3 = Seaweed::start().unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_s3(&s3);
     cluster.run_all().await;
-    Box::pin(upload_with_trouble(&cluster, 6 * PART)).await;
+    Box::pin(upload_with_interruptions(&cluster, 6 * PART)).await;
     eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
 }
 

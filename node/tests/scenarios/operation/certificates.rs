@@ -1,5 +1,5 @@
-//! Certificates that others have issued: clients that know nothing of the cluster's authority connect with TLS, and a
-//! renewal needs no restart.
+//! Certificates from an external CA: clients that do not trust the cluster's CA connect with TLS, and a renewal needs
+//! no restart.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 
 const NAME: &str = "localhost";
 
-/// A cluster of one node that shows certificates of an authority that is not its own.
+/// One node that serves a certificate from an external CA.
 struct Public {
     cluster: TestCluster,
     authority: Authority,
@@ -44,7 +44,7 @@ impl Public {
         self.authority.write_server(&self.folder, NAME, expired);
     }
 
-    /// What is shown to somebody who believes nobody but that authority; nothing while nobody answers or it is refused.
+    /// Returns the certificate that a client trusting only that CA sees, or `None` if the connection fails.
     async fn shown(&self, port: u16) -> Option<Vec<u8>> {
         let mut roots = rustls::RootCertStore::empty();
         let root = CertificateDer::from_pem_slice(self.authority.pem().as_bytes()).unwrap();
@@ -64,7 +64,7 @@ impl Public {
         Some(stream.get_ref().1.peer_certificates()?.first()?.to_vec())
     }
 
-    /// Waits until another certificate is shown.
+    /// Waits until the port serves a certificate other than `other_than`, and returns it.
     async fn until_shown(&self, port: u16, other_than: &[u8]) -> Vec<u8> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -92,7 +92,7 @@ impl Public {
     }
 }
 
-/// The connection that was opened first still answers: a broken one would end the client.
+/// Asserts that a client's first connection still works. A broken one would end the client.
 async fn answers((client, events): &mut (Client, Events)) {
     client.request_offline().await.unwrap();
     loop {
@@ -106,7 +106,7 @@ async fn answers((client, events): &mut (Client, Events)) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_they_talk() {
+async fn external_certificate_is_served_and_renewed_without_disconnects() {
     let mut it = Public::prepare();
     it.issue(false);
     it.cluster.spawn(0);
@@ -122,7 +122,7 @@ async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_th
         .await;
     assert!(metrics.contains("tim_certificate_purpose=\"peer\""), "{metrics}");
 
-    // What cannot be used changes nothing, is told, and keeps nobody away.
+    // An unusable key file is reported, and the node keeps serving the previous certificate.
     let key = it.folder.join("tls.key");
     std::fs::write(&key, "half a key").unwrap();
     let told = |code: &'static str| move |status: u16, text: &str| status == 200 && text.contains(code);
@@ -152,7 +152,7 @@ async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_th
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_without_its_certificate_takes_no_client_and_says_which_file_it_waits_for() {
+async fn missing_certificate_blocks_clients_and_is_reported() {
     let mut it = Public::prepare();
     it.cluster.spawn(0);
     let waits = |code: u16, text: &str| code == 503 && text.contains("TIM-N131");
@@ -168,7 +168,7 @@ async fn a_node_without_its_certificate_takes_no_client_and_says_which_file_it_w
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn a_drain_finds_its_node_behind_an_admin_port_with_a_public_certificate() {
+async fn drain_command_works_with_an_external_admin_certificate() {
     let mut it = Public::prepare();
     it.cluster.admin_tls = true;
     it.issue(false);

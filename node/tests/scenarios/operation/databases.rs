@@ -1,4 +1,4 @@
-//! Databases that come while a node runs, and databases that are away when it starts: the others go on.
+//! Databases that are added while a node runs, or are unavailable when it starts. The other databases keep serving.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -16,10 +16,10 @@ use tim_wire::{Command, Encoding, ServerFrame, TimAck, WireStruct};
 
 /// First slot of the second database, of two that share the slots evenly.
 const SECOND_FROM: u32 = placement::SLOT_COUNT / 2;
-/// So many accounts are made that some are where a test wants them.
+/// Enough accounts that some land in the database that a test needs.
 const ACCOUNTS: usize = 24;
 
-/// Whether a part of `/status` about a database is as wanted.
+/// Whether `wanted` holds for a database's entry in `/status`.
 fn database_is(body: &str, name: &str, wanted: impl Fn(&serde_json::Value) -> bool) -> bool {
     let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
     let databases = status["databases"].as_array().cloned().unwrap_or_default();
@@ -28,7 +28,7 @@ fn database_is(body: &str, name: &str, wanted: impl Fn(&serde_json::Value) -> bo
         .any(|database| database["name"] == name && wanted(database))
 }
 
-/// Names the databases anew in a node's configuration, as whoever wrote it would.
+/// Replaces the list of databases in the first node's configuration file.
 fn rename_databases(cluster: &TestCluster, from: &str, to: &str) {
     let file = cluster.nodes[0].directory.join("node.toml");
     let text = std::fs::read_to_string(&file).unwrap();
@@ -37,7 +37,7 @@ fn rename_databases(cluster: &TestCluster, from: &str, to: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
+async fn added_database_is_opened_and_a_split_waits_for_it() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut control = operator::connect(&cluster, 0).await;
@@ -72,7 +72,7 @@ async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
     let file = cluster.directory.path().join("data").join("d1.db");
     let dsn = cluster.directory.path().join("dsn").join("d1");
     replace_file(&dsn, &format!("sqlite:{}", file.display()));
-    // At once: it is opened within the time that the request waits.
+    // The request waits until the node has opened the database.
     let started = control
         .start_repartition(request("split"))
         .await
@@ -96,7 +96,7 @@ async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
+async fn database_without_slots_is_not_missed_in_lists() {
     let it = Administered::start(1, "").await;
     let dsn = it.cluster.directory.path().join("dsn").join("d2");
     replace_file(&dsn, "postgres://tim:secret@127.0.0.1:1/tim");
@@ -114,7 +114,7 @@ async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
+async fn database_with_another_id_scheme_is_refused() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     // With a stored map the node accepts clients although it refuses its database.
@@ -131,7 +131,7 @@ async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
         .until(0, "/status", "refused", |_, body| body.contains("TIM-S118"))
         .await;
     assert_eq!(cluster.status(0).await["ready"], false);
-    // Else somebody else would have her name.
+    // Otherwise a second account could take Alice's name.
     let taken = raw::auth("alice", "another");
     let answer = raw::post(
         cluster.nodes[0].client_port,
@@ -148,7 +148,7 @@ async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_configuration_that_becomes_wrong_is_told_and_changes_nothing() {
+async fn invalid_configuration_reload_is_reported_and_ignored() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     rename_databases(&cluster, "databases = [\"d0\"]", "database = [\"d0\"]");
     cluster
@@ -161,12 +161,12 @@ async fn a_configuration_that_becomes_wrong_is_told_and_changes_nothing() {
         .await;
 }
 
-/// Accounts whose data and conversations are where the test wants them: names and ids.
+/// The names and IDs of accounts whose rows and conversations are in known databases.
 struct People {
     sender: (String, String),
-    /// The conversation with this one is in d0, as both accounts are.
+    /// An account in d0 whose conversation with the sender is in d0.
     near: (String, String),
-    /// The conversation with this one is in d1, though both accounts are in d0.
+    /// An account in d0 whose conversation with the sender is in d1.
     far: (String, String),
 }
 
@@ -199,14 +199,14 @@ async fn people(cluster: &TestCluster) -> People {
         other.add_friend(&people.sender.1).await;
         for friend in [&mut one, &mut other] {
             friend.notice(5).await;
-            // What was shown before a frame is confirmed by it.
+            // Any frame confirms the echoes that the client received before it.
             friend.ping().await;
         }
     }
     people
 }
 
-/// What comes of a message: its echo, or the code that refuses it.
+/// Sends a message, and waits for its echo or its error code and text.
 async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32, String)> {
     client.say(to, text).await;
     let answers = |frame: &ServerFrame| match frame.command() {
@@ -226,7 +226,7 @@ async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_database_that_is_away_withholds_only_what_it_holds() {
+async fn unavailable_database_affects_only_its_slots() {
     let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
     cluster.nothing_waits(&people.sender.0).await;
@@ -284,11 +284,11 @@ async fn starts_without_a_database(lose_the_control_group: bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_database_that_is_away_at_the_start_keeps_nobody_from_the_others() {
+async fn node_starts_and_serves_with_one_database_unavailable() {
     starts_without_a_database(false).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn nor_when_the_map_has_to_be_read_from_the_fences() {
+async fn node_reads_the_map_from_fences_with_one_database_unavailable() {
     starts_without_a_database(true).await;
 }

@@ -1,5 +1,5 @@
-//! Bad input and failures of what the node stands on: each has a code, is told where people look, and heals when its
-//! reason is gone.
+//! Invalid input and infrastructure failures: each has an error code, shows in readiness and status, and clears with
+//! its cause.
 
 use crate::support;
 use crate::support::load::Pair;
@@ -10,7 +10,7 @@ use std::process::Command as Process;
 use std::time::Duration;
 use tim_wire::{Command, Encoding, TimAck, WireStruct};
 
-/// Waits until `/readyz` names a code, and that status does, too.
+/// Waits until both `/readyz` and `/status` name an error code.
 async fn told(cluster: &TestCluster, index: usize, code: &str) -> String {
     let body = cluster
         .until(index, "/readyz", code, |_, body| body.contains(code))
@@ -23,7 +23,7 @@ async fn told(cluster: &TestCluster, index: usize, code: &str) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
+async fn node_stays_up_and_recovers_from_a_missing_or_wrong_dsn() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let file = cluster.directory.path().join("dsn").join("d1");
     let right = std::fs::read_to_string(&file).unwrap();
@@ -54,7 +54,7 @@ async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_port_in_use_ends_the_start_and_names_who_has_it() {
+async fn port_in_use_stops_the_start_and_names_its_process() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = cluster.nodes[0].client_port;
     let _holder = TcpListener::bind(("127.0.0.1", port)).unwrap();
@@ -97,7 +97,7 @@ async fn another_cluster_secret_keeps_a_node_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
+async fn expired_certificate_is_reported_and_replaced_without_a_restart() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let tls = cluster.directory.path().join("tls");
     cluster
@@ -114,7 +114,7 @@ async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn files_that_are_missing_are_waited_for() {
+async fn node_waits_for_missing_files() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let key = cluster.directory.path().join("storage.key");
     let ring = cluster.nodes[0].directory.join("keyring.toml");
@@ -215,7 +215,7 @@ async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stopped_node_comes_back_and_goes_on() {
+async fn paused_node_rejoins_and_serves() {
     let cluster = TestCluster::start(2, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     cluster.pause(1);
@@ -230,7 +230,7 @@ async fn a_stopped_node_comes_back_and_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiting() {
+async fn brief_link_outage_leaves_no_message_undelivered() {
     let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..4 {
@@ -299,7 +299,7 @@ async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
 
 #[tokio::test]
 #[ignore = "starts processes"]
-async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
+async fn terminated_node_closes_with_the_restart_code_and_exits_cleanly() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     let mut client = cluster.login(0, "alice").await;
@@ -312,7 +312,7 @@ async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_logs_in_at_a_node_that_leaves_is_sent_elsewhere_without_a_no() {
+async fn login_on_a_draining_node_is_closed_without_a_refusal() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     let drain = "/drain?id=test&limit_seconds=60";
@@ -326,7 +326,7 @@ async fn who_logs_in_at_a_node_that_leaves_is_sent_elsewhere_without_a_no() {
 }
 
 #[test]
-fn the_command_line_says_what_is_wrong_with_a_configuration() {
+fn command_line_explains_an_invalid_configuration() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("node.toml");
     std::fs::write(&file, "[storage]\ndatabase = [\"d0\"]\n").unwrap();
@@ -365,7 +365,7 @@ async fn the_configuration_is_shown_without_secrets() {
         shown.contains("cluster_id = \"chat\"") && !shown.contains("a secret salt"),
         "{shown}"
     );
-    // The same over HTTP and in the log: no salt, no password, no name of an account.
+    // HTTP responses and the log contain no salt, password or account name either.
     cluster.register(0, "canary-account").await;
     let mut client = cluster.login(0, "canary-account").await;
     client.say("UHuS8PoK2LX", "canary text").await;

@@ -1,4 +1,4 @@
-//! What leaves a node: one trace over two nodes, nothing personal in it, and nothing that slows when nobody takes it.
+//! Telemetry export: one trace spans two nodes and holds no personal data, and an unavailable collector delays nothing.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -19,7 +19,7 @@ const STAGES: [&str; 6] = [
     "tim.deliver",
 ];
 
-/// The spans of a trace that has all stages on at least two nodes.
+/// Returns the spans of a trace that has all stages on at least two nodes.
 fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
     let traces: BTreeSet<&Vec<u8>> = spans.iter().map(|span| &span.trace).collect();
     traces.into_iter().find_map(|trace| {
@@ -91,7 +91,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     }
 }
 
-/// How many messages a node has acknowledged, and how long that has taken in all, as its metrics say.
+/// Returns the number of acknowledged messages and their total latency, from the first node's metrics.
 async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
     let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
     let value = |name: &str| -> f64 {
@@ -106,7 +106,7 @@ async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
+async fn spans_account_for_the_acknowledgement_latency() {
     const MESSAGES: usize = 20;
     const MILLISECOND: f64 = 1e-3;
     let (collector, endpoint) = Collector::start().await;
@@ -126,7 +126,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
     }
     let seconds = |span: &Span| (span.end_ns - span.begin_ns) as f64 / 1e9;
     let deadline = tokio::time::Instant::now() + support::PATIENCE;
-    // In the order of their sending.
+    // In the order sent.
     let pairs: Vec<(f64, f64)> = loop {
         let spans = collector.spans();
         let stages = |name: &'static str| spans.iter().filter(move |span| span.name == name);
@@ -145,7 +145,8 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
         assert!(tokio::time::Instant::now() < deadline, "{} traces", pairs.len());
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    // What the trace says is what the metrics say; of half the messages, since a busy machine comes between the two.
+    // The trace agrees with the metrics for at least half the messages. A busy machine can delay one measurement but
+    // not the other.
     let mut off: Vec<f64> = pairs
         .iter()
         .zip(measured)
@@ -153,8 +154,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
         .collect();
     off.sort_by(f64::total_cmp);
     assert!(off[MESSAGES / 2] < MILLISECOND, "{off:?}");
-    // And no stage is missing: what none accounts for is less than a millisecond in the message that waited least for a
-    // processor.
+    // No stage is missing: the smallest gap between the spans of any message is below a millisecond.
     let gaps = pairs.iter().map(|(frame, append)| frame - append);
     let smallest = gaps.fold(f64::INFINITY, f64::min);
     assert!((0.0..MILLISECOND).contains(&smallest), "{smallest} s");
@@ -163,7 +163,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
 /// Only a process exports telemetry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn a_collector_that_is_down_holds_nothing_up() {
+async fn unavailable_collector_delays_nothing() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.telemetry = "otlp_endpoint = \"http://127.0.0.1:9\"\ntrace_ratio = 1.0\n".to_owned();
     cluster.run_all().await;
@@ -178,7 +178,7 @@ async fn a_collector_that_is_down_holds_nothing_up() {
     cluster.terminate(0).await;
 }
 
-/// A call, its interface, and how it ended.
+/// The interface, operation, outcome and error type of an admin call.
 type Called = (String, String, String, Option<String>);
 
 fn calls(spans: &[Span]) -> BTreeSet<Called> {
@@ -198,7 +198,7 @@ fn calls(spans: &[Span]) -> BTreeSet<Called> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn administrators_calls_are_spans_whatever_the_interface() {
+async fn admin_calls_have_spans_on_every_interface() {
     use futures::{SinkExt as _, StreamExt as _};
     use tokio_tungstenite::tungstenite::Message;
     let (collector, endpoint) = Collector::start().await;

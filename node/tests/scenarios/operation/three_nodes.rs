@@ -1,4 +1,4 @@
-//! Three nodes on two SQLite partitions: chat across nodes while nodes die, leave, and data moves.
+//! Three nodes on two SQLite partitions: chat across nodes during crashes, drains and a split.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -53,7 +53,7 @@ async fn users_of_different_nodes_chat() {
         let (message, sync_id) = phone.unconfirmed_message().await;
         assert_eq!((message.data_string.as_deref(), sync_id), (Some("live"), None));
     }
-    // The sender's other device hears what it said.
+    // The sender's other device gets a copy.
     let mut tablet = cluster.login(2, "alice").await;
     tablet.offline().await;
     sender.say(&bob, "to both").await;
@@ -124,7 +124,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     for pair in &pairs {
         pair.more(50).await;
     }
-    // And a node that is told to end does the same by itself.
+    // A node that gets SIGTERM drains by itself.
     cluster.terminate(2).await;
     for pair in &pairs {
         pair.more(50).await;
@@ -137,7 +137,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
+async fn operator_does_not_cancel_a_pre_stop_drain() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let pair = Pair::begin(&cluster, 0, PAUSE).await;
     let mut control = operator::connect(&cluster, 1).await;
@@ -147,7 +147,7 @@ async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
             .await
             .unwrap();
         assert_eq!(code, 200);
-        // What it does about every node that drains and that it has not chosen.
+        // The operator sends this to every draining node that it has not chosen itself.
         control.undrain(UndrainRequest::default()).await.unwrap();
         let answer: serde_json::Value = serde_json::from_slice(&answer).unwrap();
         if answer["done"] == true {
@@ -158,14 +158,14 @@ async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     pair.more(50).await;
-    // The process was not stopped after all, and nobody asks any more.
+    // The process was not stopped after all, and the drain is not renewed, so it ends.
     cluster.ready(1).await;
     cluster.see_each_other(3).await;
     pair.check().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
+async fn delivery_continues_after_a_cancelled_drain() {
     let cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(2, "alice").await;
@@ -176,7 +176,7 @@ async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
     assert_eq!(message.data_string.as_deref(), Some("before"));
     let mut control = operator::connect(&cluster, 1).await;
     control.drain(DrainRequest::default()).await.unwrap();
-    // The session has something outstanding, so that its node waits for it.
+    // The session has unconfirmed frames, so its node waits for it.
     cluster
         .until(1, "/status", "a node that closes its sessions", |_, body| {
             let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
@@ -193,7 +193,7 @@ async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
 
 async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leave_it() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
-    // As by default on Kubernetes, and longer than this takes on a busy machine.
+    // The default on Kubernetes, and longer than this test takes on a busy machine.
     cluster.settle_seconds = 30;
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -203,7 +203,8 @@ async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leav
     let mut control = operator::connect(&cluster, 1).await;
     control.drain(DrainRequest::default()).await.unwrap();
     cluster.see_each_other(2).await;
-    // Longer than the search for undelivered messages that follows a change of the view: only a delivery brings them.
+    // This outlasts the search for undelivered messages after a view change, so only live delivery can bring the later
+    // ones.
     for number in 0..20 {
         sender.say(&bob, &number.to_string()).await;
         let message = receiver.message().await;
@@ -217,7 +218,7 @@ async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leav
     );
 }
 
-/// The node that leads the control group, once all three vote.
+/// Returns the leader of the control group, once all three nodes vote.
 async fn leader(cluster: &TestCluster) -> usize {
     let led = cluster
         .until(
@@ -259,7 +260,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
 #[tokio::test(start_paused = true)]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
-    // All data begins in one database; the other one is there and empty.
+    // All slots start in d0, and d1 is empty.
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;
     let mut pairs = Vec::new();

@@ -1,4 +1,4 @@
-//! A cluster that the test plays: it signs and ships whatever it is told to. It does not listen, and has no cluster record.
+//! A scripted cluster that signs and ships whatever the test gives it. It does not listen, and has no cluster record.
 
 use super::users::{Master, User, eventually};
 use super::{Federation, NETWORK};

@@ -1,29 +1,27 @@
-//! Who is in which room, in a database of the operator's.
+//! An external database with a table of room members.
 
 use crate::support::TestCluster;
 use crate::support::database::Kind;
 use crate::support::operators::Operators;
 
-/// Each use of a room asks again.
+/// Disables the cache, so that each use of a room queries the database.
 pub(super) const NOT_REMEMBERED: &str = "remembered_millis = 0";
-/// Who is in a room.
 pub(super) const ROOM_MEMBERS: &str = "SELECT person FROM members WHERE room = ?";
 
-/// The operator's own table of members.
 pub(super) struct Tables {
     operators: Operators,
 }
 
 impl Tables {
-    /// A file of SQLite.
+    /// Creates the table in a SQLite file.
     pub(super) async fn with(members: &[(&str, &[&str])]) -> Self {
         let tables = Self::at(None, members).await;
-        // Who reads does not keep others from writing.
+        // In this mode readers do not block writers.
         tables.run("PRAGMA journal_mode = WAL").await;
         tables
     }
 
-    /// A server of a kind, or a file of SQLite.
+    /// Creates the table on a new database server, or with `None` in a SQLite file.
     pub(super) async fn at(kind: Option<Kind>, members: &[(&str, &[&str])]) -> Self {
         let tables = Self {
             operators: Operators::new(kind),
@@ -55,7 +53,7 @@ impl Tables {
         .await;
     }
 
-    /// What a cluster's configuration says of it.
+    /// Returns the `[accounts]` sections for this database, followed by `more`.
     pub(super) fn configuration(&self, cluster: &TestCluster, more: &str) -> String {
         let statements = format!(
             "login = \"SELECT ? FROM (SELECT 1 AS one) AS row_of_one WHERE ? = 'secret'\"\n\

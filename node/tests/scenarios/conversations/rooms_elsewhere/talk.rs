@@ -1,11 +1,11 @@
-//! What people say and ask in these tests.
+//! The client requests of these tests.
 
 use crate::support::TestCluster;
 use crate::support::raw::Raw;
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, ServerFrame, Tid, TimAuth, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
 
-/// A session at one of the nodes, and what waited for it.
+/// Logs in, and returns the session and its offline messages.
 pub(super) async fn log_in_to(cluster: &TestCluster, node: usize, name: &str) -> (Raw, Vec<TimMessage>) {
     let node = node % cluster.nodes.len();
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
@@ -38,7 +38,7 @@ pub(super) async fn say(client: &mut Raw, room: &str, text: &str) {
     client.send_struct(Command::Message, &to_room(room, text)).await;
 }
 
-/// The code of the refusal.
+/// Sends a room message that must be refused, and returns the error code.
 pub(super) async fn may_not_say(client: &mut Raw, room: &str) -> i32 {
     say(client, room, "not allowed").await;
     refused(client, Command::Message).await
@@ -48,7 +48,7 @@ pub(super) async fn refused(client: &mut Raw, command: Command) -> i32 {
     client.ack(command).await.error.unwrap().code.unwrap()
 }
 
-/// The next thing said in a room; notices before it are confirmed.
+/// Returns the text of the next room message. Confirms and skips notices.
 pub(super) async fn hears(client: &mut Raw) -> String {
     loop {
         let message = client.message().await;
@@ -111,7 +111,7 @@ pub(super) async fn pull_history(client: &mut Raw, room: &str) {
     client.send_struct(Command::PullMessages, &request).await;
 }
 
-/// Said to one member, as something that concerns the room.
+/// Sends a private message to a fellow member.
 pub(super) async fn say_within(client: &mut Raw, room: &str, to: &str, od_type: i8) {
     let mut message = TimMessage::direct(to, od_type);
     message.room_tid = Some(Tid::of(room));
