@@ -23,7 +23,7 @@ pub(crate) const SERVER_API: &str = "server API";
 /// A listener's name and port.
 pub(crate) type Named = (&'static str, u16);
 
-/// What is known about a node's ports.
+/// The inputs for assigning a node's ports.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Request<'a> {
     pub(crate) cluster: &'a TimCluster,
@@ -44,7 +44,6 @@ pub(crate) struct Moved {
     pub(crate) to: u16,
 }
 
-/// A node's ports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) ports: Ports,

@@ -1,4 +1,4 @@
-//! `spec.backup` and `spec.restore`, which only the Kubernetes operator carries out.
+//! `spec.backup` and `spec.restore`, which only the Kubernetes operator supports.
 
 use kube::ResourceExt as _;
 use tim_catalogue::configuration;

@@ -1,6 +1,6 @@
-//! Certificates that others have issued for the listeners of a cluster: from Secrets to the files that nodes read.
+//! Copies externally issued listener certificates from Secrets to the files that nodes read.
 //!
-//! On a machine where the Secret is missing the nodes show their own, so that the same documents run there.
+//! If a Secret is missing, the nodes use their own certificate, so that Kubernetes manifests also run locally.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{Readers, write_if_changed};
@@ -14,17 +14,17 @@ use tim_plan::observed::ListenerCertificate;
 use tim_plan::trust::{LISTENER_CERTIFICATE_FILE, LISTENER_KEY_FILE, listener_parts};
 use tim_trust::tls::ServerCertificate;
 
-/// What the Secrets that listeners refer to hold; nothing for those that there are not.
+/// The listener certificates whose Secrets exist.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IssuedCertificates {
-    /// As a plan wants to know them.
+    /// Their state, for the planner.
     pub observed: BTreeMap<ListenerName, ListenerCertificate>,
-    /// The folder of each, for the nodes' configuration.
+    /// The directory of each, for the nodes' configuration.
     pub folders: BTreeMap<ListenerName, PathBuf>,
 }
 
 impl IssuedCertificates {
-    /// Takes references out of the spec whose Secret is not there.
+    /// Removes each `certificateSecretRef` whose Secret is missing from the spec.
     pub fn leave_out_missing(&self, cluster: &mut TimCluster) {
         for listener in &mut cluster.spec.listeners {
             if !self.folders.contains_key(&listener.name) {
@@ -34,10 +34,10 @@ impl IssuedCertificates {
     }
 }
 
-/// Writes the certificates to files; those that nodes could not use leave the files as they are.
+/// Writes the certificates to files. An unusable certificate leaves the existing files unchanged.
 ///
 /// # Errors
-/// A Secret cannot be read, or a file not written.
+/// A Secret cannot be read, or a file cannot be written.
 pub fn write(
     store: &ObjectStore,
     directory: &ClusterDirectory,
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_secret_is_the_nodes_own_certificate_and_a_broken_one_leaves_the_last() {
+    fn missing_secret_falls_back_and_broken_one_keeps_last_files() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path()).cluster("chat");
         let store = ObjectStore::new(folder.path().join(".tim/objects"));

@@ -1,4 +1,4 @@
-//! What differs between two specs, in the words of the file: `replicas 3 → 5`.
+//! Field-level differences between two specs, displayed as `replicas 3 → 5`.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -8,11 +8,11 @@ use tim_crds::TimCluster;
 /// One field that differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldChange {
-    /// Where: `replicas`, `databases[d2].dsnSecretRef.name`.
+    /// Such as `replicas` or `databases[d2].dsnSecretRef.name`.
     pub path: String,
-    /// The value before; absent if the field was not there.
+    /// `None` if the field was added.
     pub before: Option<String>,
-    /// The value after; absent if the field is gone.
+    /// `None` if the field was removed.
     pub after: Option<String>,
 }
 
@@ -20,7 +20,7 @@ impl fmt::Display for FieldChange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.before, &self.after) {
             (Some(before), Some(after)) => write!(formatter, "{} {before} → {after}", self.path),
-            // What an added object holds stands in the file; one line cannot show it.
+            // An added object does not fit on one line.
             (None, Some(after)) if after.starts_with('{') => write!(formatter, "{} added", self.path),
             (None, Some(after)) => write!(formatter, "{} added: {after}", self.path),
             (Some(_), None) => write!(formatter, "{} removed", self.path),
@@ -29,16 +29,16 @@ impl fmt::Display for FieldChange {
     }
 }
 
-/// Keys by which the entries of a list are told apart, as the schema's list-maps have them.
+/// The keys that identify list entries, as in the schema's `x-kubernetes-list-map-keys`.
 const LIST_KEYS: [&str; 2] = ["name", "from"];
 
-/// What differs between the specs of two clusters.
+/// Returns the differences between the specs of two clusters.
 pub fn between_clusters(before: &TimCluster, after: &TimCluster) -> Vec<FieldChange> {
     let tree = |cluster: &TimCluster| serde_json::to_value(&cluster.spec).unwrap_or_default();
     between(&tree(before), &tree(after))
 }
 
-/// All fields that differ, in the order of their paths.
+/// Returns all fields that differ, sorted by path.
 pub fn between(before: &Value, after: &Value) -> Vec<FieldChange> {
     let mut changes = Vec::new();
     compare("", Some(before), Some(after), &mut changes);
@@ -88,7 +88,7 @@ fn compare_entries(
     }
 }
 
-/// The list by the keys of its entries, if each has one.
+/// Indexes a list by key. Returns `None` if an entry has no key.
 fn keyed(list: &[Value]) -> Option<BTreeMap<String, &Value>> {
     list.iter()
         .map(|entry| {
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_number_is_told_with_both_values() {
+    fn changed_number_shows_both_values() {
         assert_eq!(
             texts(&json!({"replicas": 3}), &json!({"replicas": 5})),
             ["replicas 3 → 5"]
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn list_entries_are_known_by_name_not_by_place() {
+    fn list_entries_are_matched_by_name() {
         let before = json!({"databases": [{"name": "d0", "k": 1}, {"name": "d1", "k": 1}]});
         let after = json!({"databases": [{"name": "d1", "k": 2}, {"name": "d2", "k": 1}]});
         assert_eq!(

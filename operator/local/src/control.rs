@@ -1,4 +1,4 @@
-//! Asking nodes: the control API over mutual TLS, one connection per node, made anew when it breaks.
+//! Client of the nodes' control API: one mutual TLS connection per node, reopened after a failure.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -14,21 +14,18 @@ use tim_trust::tls::{Material, MaterialError, PeerIdentity, Trust};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-/// How long a node may take for any answer but a status.
+/// Timeout of every call except status requests.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
-/// A node could not be asked. Whether it did what it was asked is unknown, and asking again is safe: every call of the
-/// control API is idempotent.
+/// A call to a node failed. Whether it took effect is unknown. Retrying is safe, because every call is idempotent.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{node}: {reason}")]
 pub struct ControlError {
-    /// The node.
     pub node: String,
-    /// Why.
     pub reason: String,
 }
 
-/// The supervisor's way to the nodes of one cluster.
+/// Connections to the nodes of one cluster.
 pub struct Controls {
     trust: Trust,
     cluster_id: String,
@@ -45,10 +42,10 @@ impl std::fmt::Debug for Controls {
 }
 
 impl Controls {
-    /// Uses the operator's certificate in that folder.
+    /// Loads the operator's certificate from `tls_directory`.
     ///
     /// # Errors
-    /// The files are not there or cannot be used.
+    /// The files are missing or unusable.
     pub fn load(tls_directory: &Path, cluster_id: &str) -> Result<Self, MaterialError> {
         let identity = PeerIdentity::Operator {
             cluster_id: cluster_id.to_owned(),
@@ -61,10 +58,10 @@ impl Controls {
         })
     }
 
-    /// Asks how the node is.
+    /// Queries the node's status.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn status(
         &self,
         node: &str,
@@ -77,10 +74,10 @@ impl Controls {
         .await
     }
 
-    /// Asks the node to drain, or to go on.
+    /// Starts or continues a drain.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn drain(
         &self,
         node: &str,
@@ -94,10 +91,10 @@ impl Controls {
         .map(drop)
     }
 
-    /// Asks the node to serve again.
+    /// Cancels a drain, so that the node serves again.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn undrain(&self, node: &str, address: SocketAddr) -> Result<(), ControlError> {
         let request = control::UndrainRequest::default();
         self.call(node, address, CALL_MAX, |mut client| async move {
@@ -107,10 +104,10 @@ impl Controls {
         .map(drop)
     }
 
-    /// Asks the node to take another one that will not come back out of the control group.
+    /// Asks the node to remove a permanently lost voter from the control group.
     ///
     /// # Errors
-    /// It did not answer in time, or something is in the way.
+    /// The node did not respond in time, or refused.
     pub async fn remove_voter(
         &self,
         node: &str,
@@ -141,7 +138,7 @@ impl Controls {
     /// Asks the node to recover the control group. Returns the cause if it refused or failed.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn recover(
         &self,
         node: &str,
@@ -156,10 +153,10 @@ impl Controls {
         Ok(call.await?.cause)
     }
 
-    /// Starts a repartition, or asks how it is if it was started.
+    /// Starts a repartition, or returns its status if it has already started.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn start_repartition(
         &self,
         node: &str,
@@ -204,10 +201,10 @@ impl Controls {
         .await
     }
 
-    /// Asks how a repartition is.
+    /// Queries the status of a repartition.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn repartition_status(
         &self,
         node: &str,
@@ -223,10 +220,10 @@ impl Controls {
         .await
     }
 
-    /// Gives a repartition up.
+    /// Cancels a repartition.
     ///
     /// # Errors
-    /// It did not answer in time.
+    /// The node did not respond in time.
     pub async fn cancel_repartition(
         &self,
         node: &str,
@@ -287,7 +284,7 @@ impl Controls {
         Ok(channel)
     }
 
-    /// The next call connects anew.
+    /// Drops the connection, so that the next call reconnects.
     pub fn forget(&self, address: SocketAddr) {
         self.channels.lock().remove(&address);
     }

@@ -51,7 +51,7 @@ pub fn supply_secret(directory: &LocalDirectory, cluster: &TimCluster) -> Result
         source: std::io::Error::other(error),
     })?;
     let secret = keys.secret(&data_center.secret_ref.name);
-    // Another supervisor may have been faster.
+    // Another supervisor may have created it meanwhile; keep that one.
     ObjectStore::new(directory.objects()).apply(&secret, |present, wanted| wanted.clone_from(present))?;
     Ok(())
 }

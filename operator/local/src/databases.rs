@@ -1,4 +1,4 @@
-//! Where the databases of a cluster are, on a machine where a missing Secret means a SQLite file.
+//! Resolves the databases of a local cluster. A database without a Secret is a SQLite file.
 
 use crate::directory::{ClusterDirectory, FOLDER};
 use crate::file::{FileError, Readers, create_folder, read_optional, remove_file, write_if_changed};
@@ -11,36 +11,33 @@ use tim_plan::databases::{Usage, parse_list, render_list};
 use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::Dsn;
 
-/// One database and where it is.
+/// A database and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// Its name.
     pub name: String,
-    /// Where.
     pub location: Location,
 }
 
-/// Where a database is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
-    /// A file of this cluster, since no Secret says otherwise.
+    /// A SQLite file in the cluster's directory, because there is no Secret.
     File(PathBuf),
-    /// What a Secret says; only the scheme is shown to anybody.
+    /// A DSN from a Secret. Only its scheme is ever displayed.
     Elsewhere {
         /// `postgres`, `mysql`, …
         scheme: String,
     },
-    /// The Secret is there and has no such key.
+    /// The Secret exists but lacks the key.
     KeyMissing,
 }
 
 impl Place {
-    /// The engine in words.
+    /// Returns the engine's display name, or `unknown`.
     pub fn kind(&self) -> &'static str {
         self.known_kind().unwrap_or("unknown")
     }
 
-    /// The engine in words, unless the DSN is missing or names none that is known.
+    /// Returns the engine's display name, or `None` if the DSN is missing or has an unknown scheme.
     pub fn known_kind(&self) -> Option<&'static str> {
         match &self.location {
             Location::File(_) => Some("SQLite"),
@@ -68,7 +65,7 @@ impl Place {
     }
 }
 
-/// As a plan wants to know them.
+/// Converts the databases to the planner's form.
 pub fn as_observed(places: &[Place]) -> BTreeMap<String, Dsn> {
     places
         .iter()
@@ -76,7 +73,7 @@ pub fn as_observed(places: &[Place]) -> BTreeMap<String, Dsn> {
         .collect()
 }
 
-/// The databases of the cluster, in the order of the spec.
+/// Returns the cluster's databases in spec order.
 ///
 /// # Errors
 /// A Secret cannot be read.
@@ -125,7 +122,7 @@ pub fn write(
     Ok(resolved.into_iter().map(|(place, _)| place).collect())
 }
 
-/// Returns a database that has left the spec, with the DSN that it had last.
+/// Returns a database that was removed from the spec, with its last DSN.
 fn retained(directory: &ClusterDirectory, name: &str) -> Result<Resolved, ObjectError> {
     let dsn = read_optional(&directory.dsn().join(name))?;
     let cluster = directory.root().file_name().unwrap_or_default().display();
@@ -192,25 +189,25 @@ fn in_file(directory: &ClusterDirectory, name: &str) -> Result<Resolved, ObjectE
     ))
 }
 
-/// What stands before the first colon; nothing else of a DSN is shown to anybody.
+/// Returns the text before the first colon, the only part of a DSN that may be displayed.
 fn scheme_of(dsn: &[u8]) -> String {
     let end = dsn.iter().position(|byte| *byte == b':').unwrap_or(0);
     String::from_utf8_lossy(&dsn[..end]).trim().to_owned()
 }
 
-/// The further configuration of `spec.config.secretRefs`.
+/// The additional configuration from `spec.config.secretRefs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FurtherConfiguration {
-    /// A hash of each by `NAME/KEY`; nothing where there is no such Secret or key.
+    /// The content hash by `NAME/KEY`, or `None` if the Secret or key is missing.
     pub hashes: BTreeMap<String, Option<String>>,
-    /// The files that nodes read after their own, in order.
+    /// The files that nodes read after node.toml, in order.
     pub files: Vec<PathBuf>,
 }
 
-/// Writes the further configuration of `spec.config.secretRefs` to files.
+/// Writes the content of `spec.config.secretRefs` to files.
 ///
 /// # Errors
-/// A Secret cannot be read, or a file not written.
+/// A Secret cannot be read, or a file cannot be written.
 pub fn write_config_secrets(
     store: &ObjectStore,
     directory: &ClusterDirectory,
@@ -276,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_secret_is_a_file_and_a_present_one_decides() {
+    fn database_is_sqlite_file_unless_secret_exists() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path()).cluster("chat");
         let store = ObjectStore::new(folder.path().join(".tim/objects"));

@@ -1,10 +1,10 @@
-//! Where things are in `.tim/`: one place that knows the paths.
+//! The layout of `.tim/`.
 //!
 //! ```text
-//! .tim/objects/KIND/NAME.yaml          what is wanted, as `kubectl get -o yaml` would show it
-//! .tim/objects/KIND/NAME.status.yaml   what is known of it
+//! .tim/objects/KIND/NAME.yaml          an object, as `kubectl get -o yaml` would show it
+//! .tim/objects/KIND/NAME.status.yaml   its status
 //! .tim/ports.json                      ports of clusters that start together, replicate or federate
-//! .tim/CLUSTER.lock                    held by the process that runs the cluster
+//! .tim/CLUSTER.lock                    held by the cluster's supervisor
 //! .tim/CLUSTER/{tls,certificates,keys,dsn,data,attachments,logs}
 //! .tim/CLUSTER/nodes/NODE/             configuration, certificate, volume and process of one node
 //! ```
@@ -14,34 +14,32 @@ use std::path::{Path, PathBuf};
 /// Names in `.tim` that no cluster can have.
 pub const RESERVED_NAMES: [&str; 1] = ["objects"];
 
-/// Name of the folder that makes a directory the home of local clusters.
+/// Name of the directory that holds local clusters.
 pub const FOLDER: &str = ".tim";
 
-/// The folder `.tim` of one directory.
+/// A `.tim` directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalDirectory {
     root: PathBuf,
 }
 
 impl LocalDirectory {
-    /// The folder `.tim` inside `parent`; nothing is created.
+    /// Returns the `.tim` inside `parent`, without creating it.
     pub fn of(parent: &Path) -> Self {
         Self {
             root: parent.join(FOLDER),
         }
     }
 
-    /// The folder itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Whether it is there.
     pub fn exists(&self) -> bool {
         self.root.is_dir()
     }
 
-    /// Where the objects are.
+    /// The directory of the object store.
     pub fn objects(&self) -> PathBuf {
         self.root.join("objects")
     }
@@ -51,7 +49,6 @@ impl LocalDirectory {
         self.root.join("ports.json")
     }
 
-    /// The folder of one cluster.
     pub fn cluster(&self, name: &str) -> ClusterDirectory {
         ClusterDirectory {
             root: self.root.join(name),
@@ -60,7 +57,7 @@ impl LocalDirectory {
     }
 }
 
-/// The folder of one cluster inside `.tim`.
+/// The directory of one cluster inside `.tim`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterDirectory {
     root: PathBuf,
@@ -68,22 +65,21 @@ pub struct ClusterDirectory {
 }
 
 impl ClusterDirectory {
-    /// The folder itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Locked by the process that runs the cluster; holds who that is.
+    /// The file that the supervisor locks and writes its process ID to.
     pub fn lock(&self) -> PathBuf {
         self.lock.clone()
     }
 
-    /// CA, and the certificate by which the supervisor proves itself to nodes.
+    /// The CA, and the supervisor's client certificate.
     pub fn tls(&self) -> PathBuf {
         self.root.join("tls")
     }
 
-    /// Certificates that others have issued, one folder per listener.
+    /// Externally issued certificates, with one subdirectory per listener.
     pub fn certificates(&self) -> PathBuf {
         self.root.join("certificates")
     }
@@ -93,12 +89,10 @@ impl ClusterDirectory {
         self.root.join("keys")
     }
 
-    /// The first administrator's token.
     pub fn administrator_token(&self) -> PathBuf {
         self.keys().join("administrator.token")
     }
 
-    /// The storage key.
     pub fn storage_key(&self) -> PathBuf {
         self.keys().join(tim_plan::trust::STORAGE_KEY_FILE)
     }
@@ -143,22 +137,20 @@ impl ClusterDirectory {
         self.root.join("logs")
     }
 
-    /// The log of one node.
     pub fn node_log(&self, node: &str) -> PathBuf {
         self.logs().join(format!("{node}.log"))
     }
 
-    /// The log of a supervisor without a terminal.
+    /// The log of a detached supervisor.
     pub fn supervisor_log(&self) -> PathBuf {
         self.logs().join("supervisor.log")
     }
 
-    /// Folders of the nodes.
+    /// The parent of the nodes' directories.
     pub fn nodes(&self) -> PathBuf {
         self.root.join("nodes")
     }
 
-    /// The folder of one node.
     pub fn node(&self, node: &str) -> NodeDirectory {
         NodeDirectory {
             root: self.nodes().join(node),
@@ -166,19 +158,17 @@ impl ClusterDirectory {
     }
 }
 
-/// The folder of one node.
+/// The directory of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeDirectory {
     root: PathBuf,
 }
 
 impl NodeDirectory {
-    /// The folder itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The configuration file.
     pub fn config(&self) -> PathBuf {
         self.root.join("node.toml")
     }
@@ -193,7 +183,7 @@ impl NodeDirectory {
         self.root.join("volume")
     }
 
-    /// Which process it is, and where it listens.
+    /// The node's process and ports; see [`crate::node_record`].
     pub fn record(&self) -> PathBuf {
         self.root.join("process.json")
     }

@@ -1,4 +1,4 @@
-//! The user's files: read, checked, and applied to the objects as `kubectl apply` would.
+//! Reads and validates the user's manifests, and applies them to the object store like `kubectl apply`.
 
 use crate::changes::{FieldChange, between_clusters};
 use crate::data_centers;
@@ -15,19 +15,19 @@ use tim_crds::cluster::Database;
 use tim_crds::document::{self, Object, Origin, Problems, Secret, Skipped};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
 
-/// On a TimCluster: databases that `tim split` has added, separated by commas. A file that does not name them does not
-/// take them away, as on an API server fields of another manager stay.
+/// On a TimCluster: the comma-separated databases that `tim split` has added. Applying a manifest that omits them keeps
+/// them, as server-side apply keeps another manager's fields.
 pub const ANNOTATION_SPLIT_DATABASES: &str = "local.timcluster.io/split-databases";
 /// On a TimCluster: the files it was applied from, one per line.
 pub const ANNOTATION_SOURCE: &str = "local.timcluster.io/source";
 
-/// Why files cannot be applied. Nothing was changed; it stays so until they are mended.
+/// Why manifests cannot be applied. Nothing was changed, and retrying does not help until they are fixed.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
-    /// Mistakes in the files, each with file and line.
+    /// Validation errors, each with file and line.
     #[error(transparent)]
     Problems(#[from] Problems),
-    /// The files as a whole cannot be used.
+    /// An error that does not belong to one line.
     #[error("{0}")]
     Refused(Report),
     /// The objects could not be read or written.
@@ -35,48 +35,44 @@ pub enum SourceError {
     Objects(#[from] ObjectError),
 }
 
-/// The files of one or more clusters.
+/// The manifest files of one or more clusters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     /// In the order in which they are read.
     pub files: Vec<PathBuf>,
     /// The cluster that [`Source::load`] returns.
     pub cluster: Option<String>,
-    /// A number of nodes that the command line set instead of the file's, and the file's number then: as long as the file
-    /// says the same, the command line's holds.
+    /// A replica count from the command line. It overrides the manifest until the manifest's own count changes.
     pub replicas: Option<ReplicasOverride>,
 }
 
 /// See [`Source::replicas`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicasOverride {
-    /// What the command line said.
+    /// The count from the command line.
     pub wanted: i32,
-    /// What the file said when it was first read.
+    /// The manifest's count when it was first read.
     pub file: Option<i32>,
 }
 
-/// What the files hold for one cluster.
+/// The objects that the manifests define for one cluster.
 #[derive(Debug, Clone)]
 pub struct Loaded {
-    /// The cluster.
     pub cluster: TimCluster,
-    /// Where it was written.
+    /// The cluster's source location.
     pub origin: Origin,
-    /// Repartitions of it.
     pub repartitions: Vec<(TimRepartition, Origin)>,
-    /// Secrets it may refer to.
+    /// The Secrets that it may reference.
     pub secrets: Vec<Secret>,
     /// Documents that only Kubernetes can use.
     pub skipped: Vec<Skipped>,
 }
 
-/// What applying the files did.
+/// The result of applying the manifests.
 #[derive(Debug)]
 pub struct AppliedSource {
-    /// The cluster.
     pub cluster: Applied<TimCluster>,
-    /// Databases that a split had added and that the files do not name: kept.
+    /// Databases that a split added and that were kept although the manifests omit them.
     pub kept_databases: Vec<String>,
     /// Documents that only Kubernetes can use.
     pub skipped: Vec<Skipped>,
@@ -187,7 +183,7 @@ impl Source {
         Ok(())
     }
 
-    /// Changes whenever one of the files does; for watching.
+    /// Returns a value that changes whenever one of the files does.
     pub fn fingerprint(&self) -> Vec<Option<(SystemTime, u64)>> {
         self.files
             .iter()
@@ -218,10 +214,10 @@ impl Partial {
 }
 
 impl Loaded {
-    /// The change against what is there, judged as an API server judges an update.
+    /// Validates the cluster as an update of the stored one, as an API server would.
     ///
     /// # Errors
-    /// A field that cannot change was changed.
+    /// An immutable field was changed.
     pub fn check_against(&self, store: &ObjectStore) -> Result<(), SourceError> {
         let name = self.cluster.name_any();
         if let Some(present) = store.get::<TimCluster>(&name)? {
@@ -261,7 +257,7 @@ impl Loaded {
         Ok(())
     }
 
-    /// What applying would change in the cluster; nothing if it would be made anew.
+    /// Returns the changes that applying would make, or `None` if the cluster would be created.
     ///
     /// # Errors
     /// As [`Loaded::check_against`].
@@ -275,10 +271,11 @@ impl Loaded {
         }))
     }
 
-    /// Makes the objects what the files say.
+    /// Applies the manifests to the store.
     ///
     /// # Errors
-    /// See [`SourceError`]; nothing was changed unless writing failed half-way, and then applying again completes it.
+    /// See [`SourceError`]. Nothing was changed unless a write failed partway, in which case applying again completes
+    /// it.
     pub fn apply(self, store: &ObjectStore, source: &Source) -> Result<AppliedSource, SourceError> {
         self.check_against(store)?;
         for secret in &self.secrets {
@@ -302,13 +299,13 @@ impl Loaded {
     }
 }
 
-/// Names of databases that `tim split` has added to a cluster.
+/// Returns the names of the databases that `tim split` has added.
 pub fn split_databases(cluster: &TimCluster) -> Vec<String> {
     let names = cluster.annotations().get(ANNOTATION_SPLIT_DATABASES);
     names.map_or_else(Vec::new, |names| names.split(',').map(str::to_owned).collect())
 }
 
-/// Adds a database for a split to the object's spec and notes that the file does not own it.
+/// Adds a split's database to the spec, and records that the manifest does not own it.
 pub fn add_split_database(cluster: &mut TimCluster, database: Database) {
     let mut names = split_databases(cluster);
     names.push(database.name.clone());

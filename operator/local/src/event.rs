@@ -1,4 +1,4 @@
-//! What a supervisor tells those who watch it: progress of the start, and afterwards only what a person would want to know.
+//! The events that a supervisor reports: startup progress, and later the changes that matter to the user.
 
 use crate::changes::FieldChange;
 use std::path::PathBuf;
@@ -6,15 +6,15 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_crds::repartition::{RepartitionPhase, TimRepartitionStatus};
 
-/// How many events may wait for a reader; more are dropped, since nodes come before words.
+/// Capacity of the event queue. Further events are dropped, so that a slow reader never delays supervision.
 pub const EVENTS_MAX: usize = 1_024;
 
-/// Steps of a start, in the order in which they are shown.
+/// The steps of startup, in display order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
-    /// Keys and certificates are there.
+    /// Keys and certificates exist.
     Trust,
-    /// Every database is reached, with its schema.
+    /// Every database is reachable and has its schema.
     Databases,
     /// All nodes serve.
     Nodes,
@@ -23,14 +23,12 @@ pub enum Step {
 }
 
 impl Step {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Trust, Self::Databases, Self::Nodes, Self::Leader];
 }
 
 /// The part of a repartition's status whose change is worth a line of output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Milestone {
-    /// The phase.
     pub phase: RepartitionPhase,
     /// The reason without its digits, because counters change all the time.
     reason: String,
@@ -39,7 +37,7 @@ pub struct Milestone {
 }
 
 impl Milestone {
-    /// The milestone that `status` has reached.
+    /// Returns the milestone that `status` has reached.
     pub fn of(status: &TimRepartitionStatus) -> Self {
         let reason = status.phase_reason.as_deref().unwrap_or_default();
         Self {
@@ -53,128 +51,107 @@ impl Milestone {
     }
 }
 
-/// Something happened.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A step of the start is done.
+    /// A startup step is complete.
     Done {
-        /// Which.
         step: Step,
-        /// Particulars, such as names.
+        /// Such as the names of the nodes.
         detail: String,
-        /// Number of the databases' schema: with [`Step::Databases`], once they have told it.
+        /// The databases' schema version. Set with [`Step::Databases`] if every database has reported it.
         schema: Option<u64>,
     },
-    /// What the start waits for.
+    /// A startup step is still incomplete.
     Waiting {
-        /// Which step is not done.
         step: Step,
-        /// For what it waits.
+        /// What the step is waiting for.
         detail: String,
     },
-    /// Everything is as the spec wants it for the first time.
+    /// The cluster matches its spec for the first time.
     Ready {
-        /// Messages in all databases, if each has told it: as many as there were when the nodes started.
+        /// The number of stored messages when the nodes started, if every database has reported it.
         messages: Option<u64>,
     },
-    /// Something is wrong; said once while it stays.
+    /// A problem has appeared. Reported once while it lasts.
     Problem(Report),
-    /// A problem is over.
+    /// A problem is resolved.
     Healed(Report),
-    /// Nodes of an earlier supervisor were found running and go on.
-    Adopted {
-        /// Their names.
-        nodes: Vec<String>,
-    },
+    /// Running nodes of an earlier supervisor were adopted.
+    Adopted { nodes: Vec<String> },
     /// A node has a new port, because another process took its old one while `tim up` was not running.
     PortMoved {
         /// The node, the listener, both ports and the process.
         note: String,
     },
-    /// A node ended although nobody had asked it to.
+    /// A node exited unexpectedly.
     Ended {
-        /// Its name.
         node: String,
-        /// How: `signal 9`, `exit code 1`.
+        /// Such as `signal 9` or `exit code 1`.
         how: String,
     },
-    /// It serves again.
+    /// A node that exited unexpectedly serves again.
     Recovered {
-        /// Its name.
         node: String,
-        /// How it had ended.
+        /// How it exited.
         how: String,
-        /// How long it took to start it again.
+        /// How long the restart took.
         restarted_after: Duration,
-        /// Sessions it had, and how long it took until as many were back somewhere.
+        /// The number of sessions that it had, and the time until as many had reconnected to any node.
         sessions_back: Option<(u64, Duration)>,
-        /// Messages acknowledged and not arrived, as a load tool that runs counts them; nothing without such a tool.
+        /// Acknowledged messages that never arrived, as counted by a running load generator. `None` without one.
         messages_lost: Option<u64>,
     },
-    /// A node does not answer, but is not hung. It keeps running.
+    /// A node does not respond, but is not hung. It keeps running.
     Slow {
-        /// Its name.
         node: String,
-        /// For how long it has not answered.
+        /// For how long it has not responded.
         silent: Duration,
     },
-    /// A slow node has answered.
-    Responding {
-        /// Its name.
-        node: String,
-    },
+    /// A slow node responds again.
+    Responding { node: String },
     /// A node's process is gone and will be replaced.
     Restarting {
-        /// Its name.
         node: String,
         /// What happened, worded to follow the name: `exited unexpectedly (signal 9)`.
         cause: String,
     },
-    /// A node serves that did not before.
+    /// A node has started serving.
     Serving {
-        /// Its name.
         node: String,
-        /// How long it took since its start.
+        /// Time since its process started.
         after: Duration,
     },
-    /// A node has stopped as it was asked to.
+    /// A node has stopped on request.
     Stopped {
-        /// Its name.
         node: String,
-        /// Whether it is started again with the present spec; otherwise it is not wanted any more.
+        /// Whether it is restarted with the current spec, as opposed to scaled in.
         again: bool,
     },
-    /// The object was changed: by the file, or by another command.
+    /// The TimCluster was changed.
     Changed {
-        /// The file, or nothing for another command.
+        /// The manifest that changed it, or `None` if a command did.
         file: Option<PathBuf>,
-        /// What.
         changes: Vec<FieldChange>,
-        /// Those that take back what another command had changed.
+        /// The changes that revert those of a command.
         reverted: Vec<FieldChange>,
     },
-    /// The file has mistakes; the cluster is left as it was.
+    /// The manifest is invalid, and the cluster is unchanged.
     Refused {
-        /// What is wrong, ready to be shown.
+        /// The formatted errors.
         message: String,
     },
-    /// How far a repartition is.
+    /// A repartition has made progress.
     Repartition {
-        /// Its name.
         name: String,
-        /// Its phase.
         phase: String,
         /// What it waits for, or why it ended.
         reason: Option<String>,
     },
     /// The nodes are being stopped.
-    Stopping {
-        /// How many.
-        nodes: usize,
-    },
+    Stopping { nodes: usize },
     /// All nodes have stopped.
     StoppedAll {
-        /// How many had to be killed.
+        /// The number of nodes that had to be killed.
         killed: usize,
     },
 }

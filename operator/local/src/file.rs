@@ -1,4 +1,4 @@
-//! Writing files so that a reader, or a crash, never meets half of one.
+//! Atomic file writes: neither a reader nor a crash can see a partial file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -6,12 +6,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Who may read a file.
+/// The read permissions of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
-    /// The owner alone: keys, DSNs, passwords.
+    /// Only the owner. For keys, DSNs and passwords.
     Owner,
-    /// Anybody whom the folders above let through.
+    /// Any user who can access the parent directories.
     Everyone,
 }
 
@@ -24,37 +24,36 @@ impl Readers {
     }
 }
 
-/// A file could not be read or written. Nothing was half written; trying again helps once the cause is gone.
+/// A file could not be read or written. Nothing was partially written. Retryable once the cause is fixed.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {source}", path.display())]
 pub struct FileError {
-    /// The file or folder.
     pub path: PathBuf,
-    /// What the system said.
     #[source]
     pub source: io::Error,
 }
 
 impl FileError {
-    /// Names the path a failure belongs to.
+    /// Returns a function that adds `path` to an I/O error.
     pub fn at(path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self { path, source }
     }
 }
 
-/// Makes a folder and those above it.
+/// Creates a directory and its parents.
 ///
 /// # Errors
-/// What the system refused.
+/// An I/O error.
 pub fn create_folder(path: &Path) -> Result<(), FileError> {
     fs::create_dir_all(path).map_err(FileError::at(path))
 }
 
-/// Replaces the file by `content`: a temporary file beside it, synced, renamed, and the folder synced.
+/// Replaces the file with `content`: writes and syncs a temporary file beside it, renames that, and syncs the
+/// directory.
 ///
 /// # Errors
-/// What the system refused; the old content is then still there.
+/// An I/O error. The old content is then intact.
 pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> Result<(), FileError> {
     static COUNTER: AtomicU64 = AtomicU64::new(0);
     let folder = folder_of(path);
@@ -63,7 +62,7 @@ pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> Result
     let temporary = path.with_extension(format!("{}-{number}.new", std::process::id()));
     let written = write_synced(&temporary, content, readers).and_then(|()| fs::rename(&temporary, path));
     if let Err(error) = written {
-        // The rename did not happen; what is left is a stray file that nobody reads.
+        // The rename did not happen. A leftover temporary file is harmless.
         let _ = fs::remove_file(&temporary);
         return Err(FileError::at(path)(error));
     }
@@ -72,7 +71,7 @@ pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> Result
         .map_err(FileError::at(folder))
 }
 
-/// The folder that holds it; that of a bare name is the current one.
+/// Returns the parent directory, which for a bare name is the current one.
 fn folder_of(path: &Path) -> &Path {
     path.parent()
         .filter(|folder| !folder.as_os_str().is_empty())
@@ -90,10 +89,10 @@ fn write_synced(path: &Path, content: &[u8], readers: Readers) -> io::Result<()>
     file.sync_all()
 }
 
-/// As [`write_atomically`], unless the file holds just that already. Says whether it wrote.
+/// As [`write_atomically`], unless the file already has that content. Returns whether it wrote.
 ///
 /// # Errors
-/// What the system refused.
+/// An I/O error.
 pub fn write_if_changed(path: &Path, content: &[u8], readers: Readers) -> Result<bool, FileError> {
     if fs::read(path).is_ok_and(|present| present == content) {
         return Ok(false);
@@ -102,10 +101,10 @@ pub fn write_if_changed(path: &Path, content: &[u8], readers: Readers) -> Result
     Ok(true)
 }
 
-/// The content, or nothing if there is no such file.
+/// Returns the file's content, or `None` if it does not exist.
 ///
 /// # Errors
-/// What the system refused, other than that the file is missing.
+/// Any other I/O error.
 pub fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     match fs::read(path) {
         Ok(content) => Ok(Some(content)),
@@ -114,10 +113,10 @@ pub fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     }
 }
 
-/// Removes the file; one that is not there is fine.
+/// Removes the file if it exists.
 ///
 /// # Errors
-/// What the system refused.
+/// An I/O error.
 pub fn remove_file(path: &Path) -> Result<(), FileError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::at(path)(error)),
@@ -125,10 +124,10 @@ pub fn remove_file(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Removes the folder with all that is in it; one that is not there is fine.
+/// Removes the directory recursively if it exists.
 ///
 /// # Errors
-/// What the system refused.
+/// An I/O error.
 pub fn remove_folder(path: &Path) -> Result<(), FileError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::at(path)(error)),
@@ -142,7 +141,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_write_replaces_the_whole_file_and_leaves_nothing_beside_it() {
+    fn write_replaces_file_and_leaves_no_temporary() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep").join("file.yaml");
         write_atomically(&path, b"a longer first content", Readers::Owner).unwrap();

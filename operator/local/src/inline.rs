@@ -8,8 +8,10 @@ use tim_crds::document::{Origin, Problem};
 
 const INLINE: &str = "spec.config.inline";
 
+/// Validates the configuration that the nodes would get.
+///
 /// # Errors
-/// The nodes would refuse the configuration.
+/// The nodes would refuse it.
 pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem> {
     if let Err(report) = tim_plan::federation::check(cluster) {
         let field = report.observed().split([':', ' ']).next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Starting one node: its files and its process.
+//! Writes a node's configuration and starts its process.
 
 use crate::directory::ClusterDirectory;
 use crate::exposure;
@@ -19,21 +19,21 @@ use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::{Endpoints, with_endpoints};
 use tim_plan::node_config::{NodePlace, Surroundings, render};
 
-/// A log larger than this is put aside when its node starts.
+/// A larger log is rotated when its node starts.
 const LOG_BYTES_MAX: u64 = 16 << 20;
 
-/// A node could not be started. Nothing runs; it is tried again.
+/// A node could not be started. The start is retried.
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
-    /// A file or the program.
+    /// A file cannot be written, or the binary cannot be executed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The configuration, or a port.
+    /// The configuration is invalid, or a port is unavailable.
     #[error("{0}")]
     Refused(Report),
 }
 
-/// What starting nodes needs to know of the cluster.
+/// Starts the nodes of one cluster.
 #[derive(Debug, Clone)]
 pub struct Launcher {
     directory: ClusterDirectory,
@@ -47,7 +47,7 @@ pub struct Launcher {
 }
 
 impl Launcher {
-    /// `first_client_port` is what `--port` insists on for the first node.
+    /// `first_client_port` is the value of `--port`, which applies to the first node.
     pub fn new(
         directory: ClusterDirectory,
         trust: TrustFiles,
@@ -66,12 +66,12 @@ impl Launcher {
         }
     }
 
-    /// Files that new processes read after their own configuration.
+    /// Sets the files that new processes read after node.toml.
     pub fn use_further_configuration(&mut self, files: Vec<PathBuf>) {
         self.further_configuration = files;
     }
 
-    /// Folders with certificates that the listeners of new processes show.
+    /// Sets the listener certificate directories for new processes.
     pub fn use_certificates(&mut self, folders: BTreeMap<ListenerName, PathBuf>) {
         self.certificates = folders;
     }
@@ -86,12 +86,12 @@ impl Launcher {
         self.is_public = is_public;
     }
 
-    /// The program that nodes run.
+    /// Returns the path of the node binary.
     pub fn program(&self) -> &Path {
         &self.program
     }
 
-    /// The value of `--port`.
+    /// Returns the value of `--port`.
     pub(crate) fn client_port(&self) -> Option<u16> {
         self.first_client_port
     }
@@ -103,7 +103,7 @@ impl Launcher {
     /// Writes the node's configuration.
     ///
     /// # Errors
-    /// The spec has a mistake that only shows here, or a file cannot be written.
+    /// The spec yields an invalid configuration, or a file cannot be written.
     pub fn write_configuration(
         &self,
         cluster: &TimCluster,
@@ -157,10 +157,10 @@ impl Launcher {
         render(&cluster, &surroundings).map_err(LaunchError::Refused)
     }
 
-    /// Starts the node's process; its configuration has been written.
+    /// Starts the node's process. Its configuration must have been written.
     ///
     /// # Errors
-    /// The program or the log cannot be opened.
+    /// The binary or the log cannot be opened.
     pub fn start(&self, node: &str, revision: &str) -> Result<(Child, Life), LaunchError> {
         let log = self.directory.node_log(node);
         create_folder(&self.directory.logs())?;
@@ -173,7 +173,7 @@ impl Launcher {
         let files = files.flat_map(|file| ["--config".to_owned(), file.display().to_string()]);
         let arguments: Vec<String> = std::iter::once("run".to_owned()).chain(files).collect();
         let child = start_detached(&self.program, &arguments, &log)?;
-        // A process that is gone already has no start time any more; its end is noticed through the child.
+        // A process that has already exited may have no start time. Its exit is detected through `child`.
         let process = ProcessId::of(child.id()).unwrap_or(ProcessId {
             pid: child.id(),
             start_ticks: 0,
@@ -189,7 +189,7 @@ impl Launcher {
     }
 }
 
-/// Why no configuration can be made of the spec, if it cannot.
+/// Returns why the spec yields no valid configuration, if so.
 pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
     let nowhere = port::loopback(0);
     let surroundings = Surroundings {
@@ -222,7 +222,7 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
     render(&cluster, &surroundings).err()
 }
 
-/// Names the program in its present form: a rebuilt one is another image.
+/// Returns a fingerprint of the binary. It serves as the image name, so a rebuild changes the revision.
 pub fn program_identity(program: &Path) -> String {
     let written = std::fs::metadata(program).ok().and_then(|metadata| {
         let since = metadata
@@ -235,8 +235,8 @@ pub fn program_identity(program: &Path) -> String {
     format!("{}@{}", program.display(), written.unwrap_or_default())
 }
 
-/// What the same spec means on one machine: no load balancer has to notice that a node leaves, and people read the logs. Unless
-/// it is public, all clients have one address, among them load tests that register thousands of accounts.
+/// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless the
+/// cluster is public, all clients share one address, including load tests that register thousands of accounts.
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;

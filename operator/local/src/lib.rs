@@ -1,7 +1,7 @@
-//! The substrate that runs the plan with processes of this machine.
+//! The local driver: runs a cluster's nodes as processes on this machine.
 //!
-//! `.tim/` is the API server of a laptop: it holds the same objects that Kubernetes would ([`objects`]). One process per
-//! cluster, the supervisor, observes processes and nodes, asks the planner what has to be done, and does it.
+//! `.tim/` takes the place of the API server and holds the same objects that Kubernetes would ([`objects`]). One
+//! process per cluster, the supervisor, observes the nodes, calls the planner and executes its actions.
 
 #![allow(missing_docs, reason = "internal crate")]
 

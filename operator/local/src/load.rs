@@ -1,5 +1,5 @@
-//! What a load tool that runs against the local cluster has counted so far: it writes, the supervisor reads, so that the
-//! line about a node's end tells the very losses that the tool counts.
+//! The counters of a load generator that runs against the local cluster. The supervisor reads them to report how many
+//! messages a node's crash has lost.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{FileError, Readers, read_optional, remove_file, write_atomically};
@@ -7,24 +7,24 @@ use crate::process::ProcessId;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// Counts of a load that runs.
+/// The counters of a running load generator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadRecord {
-    /// The tool.
+    /// The load generator's process.
     pub process: ProcessId,
     /// Messages that were acknowledged.
     pub stored: u64,
-    /// Acknowledged and not arrived: under way, or lost if it stays so.
+    /// Acknowledged messages that have not arrived: in flight, or lost.
     pub outstanding: u64,
-    /// Arrived twice.
+    /// Messages that arrived twice.
     pub duplicated: u64,
-    /// Arrived out of order.
+    /// Messages that arrived out of order.
     pub reordered: u64,
 }
 
 impl LoadRecord {
-    /// Writes the counts.
+    /// Writes the counters.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -36,17 +36,17 @@ impl LoadRecord {
         )
     }
 
-    /// The counts of a tool that still runs.
+    /// Reads the counters, if their process is still running.
     ///
     /// # Errors
-    /// The file is there and cannot be read.
+    /// The file exists and cannot be read.
     pub fn load(directory: &ClusterDirectory) -> Result<Option<Self>, FileError> {
         let content = read_optional(&path(directory))?;
         let record = content.and_then(|content| serde_json::from_slice::<Self>(&content).ok());
         Ok(record.filter(|record| record.process.is_alive()))
     }
 
-    /// Takes the counts away: the load is over.
+    /// Removes the counters at the end of a run.
     ///
     /// # Errors
     /// The file cannot be removed.
@@ -65,7 +65,7 @@ mod tests {
     use crate::directory::LocalDirectory;
 
     #[test]
-    fn only_counts_of_a_tool_that_runs_are_believed() {
+    fn counters_of_exited_process_are_ignored() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path()).cluster("chat");
         assert_eq!(LoadRecord::load(&directory).unwrap(), None);

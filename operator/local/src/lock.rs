@@ -1,4 +1,4 @@
-//! Who runs a cluster: one process at a time holds its lock.
+//! The lock that allows one supervisor per cluster.
 
 use crate::file::{FileError, create_folder};
 use crate::process::ProcessId;
@@ -7,11 +7,11 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, Write};
 use std::path::Path;
 
-/// What the holder says of itself in the lock file.
+/// The content of the lock file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Holder {
-    /// The supervising process.
+    /// The supervisor's process.
     pub process: ProcessId,
     /// Whether it runs without a terminal (`tim up --detach`).
     pub detached: bool,
@@ -20,10 +20,10 @@ pub struct Holder {
 /// Why the lock was not taken. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Somebody else runs the cluster; it stays so until that process ends.
+    /// Another process holds the lock until it exits.
     #[error("the lock is held{}", holder.as_ref().map_or_else(String::new, |holder| format!(" by process {}", holder.process.pid)))]
     Held {
-        /// Who, as far as it has said.
+        /// `None` if the holder has not written the file yet.
         holder: Option<Holder>,
     },
     /// The lock file cannot be used.
@@ -31,14 +31,14 @@ pub enum LockError {
     File(#[from] FileError),
 }
 
-/// The right to run a cluster; given back when dropped, or when the process ends, however it does.
+/// The exclusive right to supervise a cluster. Released on drop, or when the process exits for any reason.
 #[derive(Debug)]
 pub struct SupervisorLock {
     file: File,
 }
 
 impl SupervisorLock {
-    /// Takes the lock, or says who has it.
+    /// Takes the lock without waiting.
     ///
     /// # Errors
     /// See [`LockError`].
@@ -71,10 +71,10 @@ impl SupervisorLock {
         Ok(Self { file })
     }
 
-    /// Who holds the lock just now, without taking it.
+    /// Returns the lock's current holder, without taking it.
     ///
     /// # Errors
-    /// The lock file is there and cannot be used.
+    /// The lock file exists and cannot be used.
     pub fn holder(path: &Path) -> Result<Option<Holder>, FileError> {
         let mut file = match File::open(path) {
             Ok(file) => file,
@@ -82,7 +82,7 @@ impl SupervisorLock {
             Err(error) => return Err(FileError::at(path)(error)),
         };
         match file.try_lock_shared() {
-            // Nobody holds it; the shared lock ends with `file`.
+            // The lock is free. The shared lock is released when `file` is dropped.
             Ok(()) => Ok(None),
             Err(TryLockError::WouldBlock) => Ok(read_holder(&mut file)),
             Err(TryLockError::Error(error)) => Err(FileError::at(path)(error)),
@@ -92,7 +92,7 @@ impl SupervisorLock {
 
 impl Drop for SupervisorLock {
     fn drop(&mut self) {
-        // What it says belongs to a holder; the lock itself ends with the file.
+        // Clear the holder. Closing the file releases the lock.
         let _ = self.file.set_len(0);
     }
 }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_second_is_told_who_has_it_and_gets_it_afterwards() {
+    fn held_lock_names_its_holder_until_released() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("chat").join("lock");
         let holder = Holder {

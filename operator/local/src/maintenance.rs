@@ -29,10 +29,10 @@ const UNUSED_PORTS: Ports = Ports {
 /// The files could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum MaintenanceError {
-    /// An object or a file.
+    /// An object or a file cannot be read or written.
     #[error(transparent)]
     Objects(#[from] ObjectError),
-    /// The configuration.
+    /// The configuration cannot be written.
     #[error(transparent)]
     Launch(#[from] LaunchError),
 }
@@ -67,7 +67,7 @@ pub fn configuration(
         .collect())
 }
 
-/// Copies the Secrets to the files that nodes read, and returns those with further configuration.
+/// Copies the Secrets to the files that nodes read, and returns the additional configuration files.
 fn write_secrets(directory: &LocalDirectory, cluster: &TimCluster) -> Result<Vec<PathBuf>, ObjectError> {
     let (store, name) = (ObjectStore::new(directory.objects()), cluster.name_any());
     let folder = directory.cluster(&name);

@@ -1,4 +1,4 @@
-//! What is remembered of a node between lives of the supervisor: its process and its ports.
+//! A node's process and ports, persisted across restarts of the supervisor.
 
 use crate::directory::NodeDirectory;
 use crate::file::{FileError, Readers, read_optional, write_if_changed};
@@ -7,15 +7,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
-/// Ports of a node; they stay the same over restarts, so that its clients find it again.
+/// A node's ports. They are stable across restarts, so that its clients can reconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ports {
-    /// Clients.
     pub client: u16,
-    /// Administrators.
     pub admin: u16,
-    /// Peers and control, TCP and UDP.
+    /// Node-to-node traffic and the control API, over TCP and UDP.
     pub peer: u16,
     /// Other clusters. Absent without `spec.dataCenter` or `spec.federation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -26,7 +24,6 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// All of them.
     pub fn all(self) -> impl Iterator<Item = u16> {
         [self.client, self.admin, self.peer]
             .into_iter()
@@ -35,58 +32,55 @@ impl Ports {
     }
 }
 
-/// One life of a node's process.
+/// One instance of a node's process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Life {
-    /// The process.
     pub process: ProcessId,
-    /// The revision it was started for.
+    /// The revision that it was started with.
     pub revision: String,
-    /// When it was started.
     pub started: Timestamp,
 }
 
 impl Life {
-    /// Identity of this life, as pods have one.
+    /// Returns the instance's ID, the counterpart of a pod's UID.
     pub fn uid(&self) -> String {
         format!("{}-{}", self.process.pid, self.process.start_ticks)
     }
 }
 
-/// What is remembered of a node.
+/// The persisted state of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRecord {
-    /// Its ports.
     pub ports: Ports,
-    /// Whether its listener for clients speaks TLS.
+    /// Whether the client listener uses TLS.
     #[serde(default)]
     pub client_tls: bool,
-    /// Whether its listener for administrators speaks TLS.
+    /// Whether the admin listener uses TLS.
     #[serde(default)]
     pub admin_tls: bool,
-    /// What has to be said of its ports: those it should have had, and who has them.
+    /// Notes for the user about default ports that were in use, and by which process.
     #[serde(default)]
     pub port_notes: Vec<String>,
-    /// Why it does not run: code and sentence, for those who look without the supervisor.
+    /// Error code and message of a start failure, so that `tim status` can show it without a supervisor.
     #[serde(default)]
     pub trouble: Option<(String, String)>,
-    /// Its last known life.
+    /// The last known process instance.
     pub life: Option<Life>,
 }
 
 impl NodeRecord {
-    /// What is remembered of the node in that folder; a file that cannot be understood counts as none.
+    /// Reads the node's record. A malformed file counts as missing.
     ///
     /// # Errors
-    /// The file is there and cannot be read.
+    /// The file exists and cannot be read.
     pub fn load(directory: &NodeDirectory) -> Result<Option<Self>, FileError> {
         let content = read_optional(&directory.record())?;
         Ok(content.and_then(|content| serde_json::from_slice(&content).ok()))
     }
 
-    /// Remembers it.
+    /// Writes the record.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -95,24 +89,22 @@ impl NodeRecord {
         write_if_changed(&directory.record(), &text, Readers::Everyone).map(|_| ())
     }
 
-    /// The life that goes on.
+    /// Returns the process instance if it is still running.
     pub fn living(&self) -> Option<&Life> {
         self.life.as_ref().filter(|life| life.process.is_alive())
     }
 
-    /// Where clients connect.
     pub fn client_url(&self) -> String {
         let scheme = if self.client_tls { "wss" } else { "ws" };
         format!("{scheme}://{}/tim", crate::port::loopback(self.ports.client))
     }
 
-    /// Where administrators look.
     pub fn admin_url(&self) -> String {
         let scheme = if self.admin_tls { "https" } else { "http" };
         format!("{scheme}://{}", crate::port::loopback(self.ports.admin))
     }
 
-    /// Where peers, and the supervisor, reach it.
+    /// Returns the address at which peers and the supervisor reach the node.
     pub fn peer_address(&self) -> SocketAddr {
         crate::port::loopback(self.ports.peer)
     }

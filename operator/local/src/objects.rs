@@ -1,8 +1,9 @@
-//! The local API server: objects in files, with generations, resource versions and a status beside each.
+//! The local counterpart of the API server: objects in files, with generations, resource versions and a status file
+//! each.
 //!
-//! Everything that changes what is wanted goes through here, whoever does it: `tim up` with a file, `tim scale` or
-//! `tim split` in another terminal. The supervisor sees the change in the files and acts. A lock file makes each
-//! read-change-write of one process whole; readers need none, since files are replaced at once.
+//! Every change to the desired state goes through here, whether from a manifest or from `tim scale` or `tim split` in
+//! another terminal. The supervisor watches the files. A lock file makes each read-modify-write atomic. Readers need no
+//! lock, because files are replaced atomically.
 
 use crate::changes::{FieldChange, between};
 use crate::file::{
@@ -16,47 +17,37 @@ use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// On an object: its body as the file had it when it was applied last.
+/// On an object: its body in the manifest at the last apply.
 const ANNOTATION_LAST_APPLIED: &str = "local.timcluster.io/last-applied";
 
 /// An object could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum ObjectError {
-    /// The system refused. Nothing was changed.
+    /// An I/O error. Nothing was changed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A file in `.tim/objects` is not such an object. Nothing was changed; it stays so until the file is mended.
+    /// A file in `.tim/objects` cannot be parsed. Nothing was changed. Lasts until the file is fixed.
     #[error("{}: {reason}", path.display())]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
+    Malformed { path: PathBuf, reason: String },
     /// There is no such object. Nothing was changed.
     #[error("{kind} {name} does not exist")]
-    Missing {
-        /// Kind of the object.
-        kind: String,
-        /// Its name.
-        name: String,
-    },
+    Missing { kind: String, name: String },
 }
 
-/// What applying a document did.
+/// The result of applying a document.
 #[derive(Debug, Clone)]
 pub struct Applied<T> {
-    /// The object as it is now.
+    /// The object after the apply.
     pub object: T,
     /// Whether it is new.
     pub created: bool,
     /// Fields of its body that changed.
     pub changes: Vec<FieldChange>,
-    /// Those of `changes` that the file had not changed: somebody else had (`tim scale`), and the file takes it back.
+    /// The subset of `changes` that reverts a command such as `tim scale`, in fields that the manifest did not change.
     pub reverted: Vec<FieldChange>,
 }
 
-/// A kind of object that can be kept.
+/// A kind of object that the store can hold.
 pub trait Stored: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone {}
 impl<T: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone> Stored for T {}
 
@@ -67,12 +58,12 @@ pub struct ObjectStore {
 }
 
 impl ObjectStore {
-    /// The store in that folder; it need not exist.
+    /// Opens the store at `root`, which need not exist.
     pub fn new(root: PathBuf) -> Self {
         Self { root }
     }
 
-    /// The object of that name, its status included.
+    /// Returns the named object with its status.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -87,7 +78,7 @@ impl ObjectStore {
         from_tree(tree, &self.path::<T>(name)).map(Some)
     }
 
-    /// All objects of the kind, by name.
+    /// Returns all objects of the kind, sorted by name.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -98,7 +89,7 @@ impl ObjectStore {
             .collect()
     }
 
-    /// The names of all objects of the kind, in order.
+    /// Returns the sorted names of all objects of the kind.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -118,8 +109,8 @@ impl ObjectStore {
         Ok(names)
     }
 
-    /// Makes the object what the document says, as `kubectl apply` does, after `adjust` has had its say on both (to keep
-    /// what another command added). The first argument of `adjust` is what is there.
+    /// Applies a document like `kubectl apply`. `adjust` first receives the stored object and the new one, and can keep
+    /// what another command added.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -168,10 +159,10 @@ impl ObjectStore {
         })
     }
 
-    /// Changes the object under the lock.
+    /// Modifies the object under the lock.
     ///
     /// # Errors
-    /// [`ObjectError::Missing`] if there is none, what `change` returns, and see [`ObjectError`].
+    /// [`ObjectError::Missing`] if there is no such object, any other [`ObjectError`], or the error of `change`.
     pub fn edit<T: Stored, E: From<ObjectError>>(
         &self,
         name: &str,
@@ -201,7 +192,7 @@ impl ObjectStore {
         })
     }
 
-    /// Writes a new object; one of that name is replaced.
+    /// Writes a new object, replacing any of the same name.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -210,7 +201,7 @@ impl ObjectStore {
         self.create(object)
     }
 
-    /// Replaces the status. Says whether it differed.
+    /// Replaces the status. Returns whether it changed.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -231,7 +222,7 @@ impl ObjectStore {
         Ok(())
     }
 
-    /// A value that changes whenever an object of the kind does (its status apart); for watching.
+    /// Returns a value that changes whenever an object of the kind does. Statuses are excluded.
     pub fn fingerprint<T: Stored>(&self) -> Vec<(PathBuf, SystemTime, u64)> {
         let Ok(entries) = fs::read_dir(self.folder::<T>()) else {
             return Vec::new();
@@ -353,7 +344,7 @@ fn annotate<T: Stored>(object: &mut T, applied: &Value) {
     annotations.insert(ANNOTATION_LAST_APPLIED.into(), applied.to_string());
 }
 
-/// The body of the object as the manifest had it at the last apply.
+/// Returns the object's body in the manifest at the last apply.
 pub(crate) fn last_applied<T: Stored>(object: &T) -> Option<Value> {
     let text = object.meta().annotations.as_ref()?.get(ANNOTATION_LAST_APPLIED)?;
     serde_json::from_str(text).ok()
@@ -397,7 +388,7 @@ fn without_status(tree: &Value) -> Value {
     tree
 }
 
-/// What a user wrote: `spec`, or for kinds without one all fields but metadata, status and type.
+/// Returns the user-written part: `spec`, or for kinds without one, all fields except metadata, status and type.
 fn body(tree: &Value) -> Value {
     if let Some(spec) = tree.get("spec") {
         return spec.clone();

@@ -1,4 +1,4 @@
-//! Asking every node how it is, again and again, each on its own: one that does not answer delays nobody.
+//! Polls each node's status in its own task, so that an unresponsive node does not delay the others.
 
 use crate::control::Controls;
 use parking_lot::Mutex;
@@ -12,32 +12,28 @@ use tokio::task::JoinHandle;
 
 /// Timeout of one status request. It includes the TLS handshake, which takes seconds on a starved node.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// How often a node is asked that does not serve yet, or no longer.
+/// Poll interval of a node that is not serving.
 const INTERVAL_BUSY: Duration = Duration::from_millis(100);
-/// How often a serving node is asked.
+/// Poll interval of a serving node.
 const INTERVAL_CALM: Duration = Duration::from_millis(500);
 
-/// One life of a node to ask.
+/// A node instance to poll.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Asked {
-    /// Its name.
     pub node: String,
-    /// Its life: an answer of an earlier one does not count.
+    /// Identifies the instance. Responses of an earlier one are discarded.
     pub uid: String,
-    /// Where.
     pub address: SocketAddr,
 }
 
-/// What a node said last.
+/// A node's latest response, and when it arrived.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// Its answer.
     pub reply: StatusReply,
-    /// When.
     pub at: Instant,
 }
 
-/// Asks nodes in the background.
+/// Polls nodes in the background.
 pub struct Poller {
     controls: Arc<Controls>,
     answers: Arc<Mutex<HashMap<String, Answer>>>,
@@ -46,7 +42,7 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// `news` is told of every answer.
+    /// `news` is notified of every response.
     pub fn new(controls: Arc<Controls>, news: Arc<Notify>) -> Self {
         Self {
             controls,
@@ -56,7 +52,7 @@ impl Poller {
         }
     }
 
-    /// Asks these lives from now on, and no others.
+    /// Replaces the set of polled instances.
     pub fn watch(&mut self, wanted: &[Asked]) {
         let answers = &self.answers;
         self.tasks.retain(|asked, task| {
@@ -80,7 +76,7 @@ impl Poller {
         }
     }
 
-    /// What that life said last.
+    /// Returns the instance's latest response.
     pub fn answer(&self, uid: &str) -> Option<Answer> {
         self.answers.lock().get(uid).cloned()
     }

@@ -5,8 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::net::{SocketAddr as UnixAddress, UnixDatagram};
 
-/// Ports are taken from below the range that systems use for outgoing connections, so that a node that starts again
-/// finds its own port still free.
+/// Random ports lie below the ephemeral range, so that no outgoing connection takes a node's port while it restarts.
 const CHOICE_FIRST: u16 = 20_000;
 /// See [`CHOICE_FIRST`].
 const CHOICE_LAST: u16 = 31_999;
@@ -15,7 +14,6 @@ const ATTEMPTS_MAX: usize = 4_000;
 /// The error when no random port is available.
 pub(crate) const EXHAUSTED: &str = "no port between 20000 and 31999 is free";
 
-/// Loopback with that port.
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
@@ -36,7 +34,7 @@ pub(crate) fn random() -> impl Iterator<Item = u16> {
     std::iter::repeat_with(|| rand::random_range(CHOICE_FIRST..=CHOICE_LAST)).take(ATTEMPTS_MAX)
 }
 
-/// A free port that is not among `avoid`; adds it there.
+/// Returns a free port that is not in `avoid`, and adds it there.
 pub fn choose(avoid: &mut BTreeSet<u16>) -> Option<u16> {
     let port = random().find(|port| !avoid.contains(port) && is_free(*port))?;
     avoid.insert(port);

@@ -1,7 +1,7 @@
-//! Keeping processes running: what kubelet and StatefulSet controller do on Kubernetes.
+//! Keeps node processes running, as the kubelet and the StatefulSet controller do on Kubernetes.
 //!
-//! Ordinals below the workload's number run, others are stopped. A process that ends is started again, at once the first
-//! time and with growing pauses when it keeps ending. What stops is asked to (SIGTERM) and, after its grace, killed.
+//! Ordinals below the workload's replica count run, and others are stopped. A process that exits is restarted: at once
+//! the first time, then with backoff. Stopping sends SIGTERM, and SIGKILL after the grace period.
 
 mod ending;
 mod ports;
@@ -27,17 +27,14 @@ use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::names;
 
-/// After so many ends in a row a node counts as not starting.
+/// After this many consecutive exits, a node counts as crash-looping.
 pub const ENDS_IN_A_ROW_MAX: u32 = 3;
 
-/// A node as the runner keeps it.
+/// A node that the runner manages.
 #[derive(Debug)]
 pub struct Managed {
-    /// Its name.
     pub name: String,
-    /// Its ordinal.
     pub ordinal: u32,
-    /// What is remembered of it.
     pub record: NodeRecord,
     child: Option<Child>,
     restarts: Restarts,
@@ -50,22 +47,22 @@ pub struct Managed {
 }
 
 impl Managed {
-    /// Its present life.
+    /// Returns the current process instance.
     pub fn life(&self) -> Option<&Life> {
         self.record.life.as_ref()
     }
 
-    /// Whether it was told to stop.
+    /// Returns whether the node is being stopped.
     pub fn is_terminating(&self) -> bool {
         self.kill_at.is_some()
     }
 
-    /// Why it does not run, if it keeps ending or cannot be started.
+    /// Returns why the node is not running, if it is crash-looping or cannot be started.
     pub fn trouble(&self) -> Option<&Report> {
         self.trouble.as_ref()
     }
 
-    /// Whether it keeps ending.
+    /// Returns whether the node is crash-looping.
     pub fn is_failing(&self) -> bool {
         self.restarts.ends_in_a_row() >= ENDS_IN_A_ROW_MAX
     }
@@ -82,7 +79,7 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// Takes over what an earlier supervisor left running.
+    /// Creates a runner that adopts the nodes that an earlier supervisor left running.
     ///
     /// # Errors
     /// The records cannot be read.
@@ -107,17 +104,16 @@ impl Runner {
         })
     }
 
-    /// The nodes it knows, by ordinal; not all of them run.
+    /// Returns all known nodes by ordinal, including stopped ones.
     pub fn nodes(&self) -> impl Iterator<Item = &Managed> {
         self.nodes.values()
     }
 
-    /// The node of that name.
     pub fn node(&self, name: &str) -> Option<&Managed> {
         self.nodes.get(&names::ordinal(&self.cluster, name)?)
     }
 
-    /// Notices ends, starts what is missing, stops what is too much. `revision` is what new processes are started for.
+    /// Reaps exited processes, starts missing ones and stops surplus ones. New processes get `revision`.
     pub fn tick(
         &mut self,
         cluster: &TimCluster,
@@ -170,7 +166,7 @@ impl Runner {
         self.nodes.get_mut(&names::ordinal(&self.cluster, name)?)
     }
 
-    /// Tells all nodes to stop.
+    /// Sends SIGTERM to all nodes.
     pub fn terminate_all(&mut self, grace: Duration) -> usize {
         let ordinals: Vec<u32> = self.nodes.keys().copied().collect();
         ordinals
@@ -179,7 +175,7 @@ impl Runner {
             .count()
     }
 
-    /// Collects what has ended while all are being stopped; says how many still run.
+    /// Reaps exited processes during shutdown, and returns how many are still running.
     pub fn wind_down(&mut self) -> usize {
         self.collect_ended(0);
         self.kill_overdue();
@@ -189,25 +185,25 @@ impl Runner {
             .count()
     }
 
-    /// Tells those that still run once more to stop.
+    /// Sends another SIGTERM to the nodes that are still running.
     pub fn ask_again(&self) {
         for life in self.nodes.values().filter_map(Managed::life) {
             life.process.signal(Signal::SIGTERM);
         }
     }
 
-    /// Kills all at once; says how many there were.
+    /// Kills all nodes, and returns how many were running.
     pub fn kill_all(&mut self) -> usize {
         let lives = self.nodes.values().filter_map(Managed::life);
         lives.filter(|life| life.process.signal(Signal::SIGKILL)).count()
     }
 
-    /// Files that new processes read after their own configuration.
+    /// Sets the files that new processes read after node.toml.
     pub fn use_further_configuration(&mut self, files: Vec<PathBuf>) {
         self.launcher.use_further_configuration(files);
     }
 
-    /// Folders with certificates that the listeners of new processes show.
+    /// Sets the listener certificate directories for new processes.
     pub fn use_certificates(&mut self, folders: BTreeMap<ListenerName, PathBuf>) {
         self.launcher.use_certificates(folders);
     }
@@ -217,10 +213,10 @@ impl Runner {
         self.launcher.use_placement(placement);
     }
 
-    /// Forgets the volume of a node that does not run.
+    /// Deletes a node's volume, unless the node is running.
     ///
     /// # Errors
-    /// The folder cannot be removed.
+    /// The directory cannot be removed.
     pub fn delete_volume(&mut self, node: &str) -> Result<(), FileError> {
         let runs = self.node(node).and_then(Managed::life).is_some();
         if !runs {
@@ -229,7 +225,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Addresses under which nodes find each other.
+    /// Returns the gossip seeds.
     fn seeds(&self) -> Vec<String> {
         self.nodes
             .values()
@@ -245,7 +241,7 @@ impl Runner {
         revision: &str,
         events: &mut Vec<Event>,
     ) -> Result<(), LaunchError> {
-        // All nodes get their ports before the first starts, so that each knows where the others will be.
+        // Assign all ports before the first node starts, so that each node has the others' addresses.
         for other in 0..replicas {
             self.ensure_record(cluster, other)?;
         }
@@ -321,7 +317,7 @@ impl Runner {
         }
     }
 
-    /// Notices what has ended; ordinals below `replicas` are started again.
+    /// Reaps exited processes. Ordinals below `replicas` are scheduled for a restart.
     fn collect_ended(&mut self, replicas: u32) -> Vec<Event> {
         let mut events = Vec::new();
         for node in self.nodes.values_mut() {
@@ -366,7 +362,7 @@ impl Runner {
         events
     }
 
-    /// Records that a node serves: pins its ports and clears its trouble.
+    /// Records that a node serves: pins its ports and clears its start failure.
     pub fn note_serving(&mut self, name: &str) {
         let ordinal = names::ordinal(&self.cluster, name);
         if let Some(node) = ordinal.and_then(|ordinal| self.nodes.get_mut(&ordinal)) {
@@ -417,13 +413,13 @@ fn managed(name: String, ordinal: u32, record: NodeRecord) -> Managed {
     }
 }
 
-/// Notes trouble, or that there is none, where `tim status` finds it too.
+/// Sets or clears a node's start failure, and persists it for `tim status`.
 fn set_trouble(directory: &ClusterDirectory, node: &mut Managed, trouble: Option<Report>) {
     node.record.trouble = trouble
         .as_ref()
         .map(|report| (report.cause().code.to_owned(), report.observed().to_owned()));
     node.trouble = trouble;
-    // A record that cannot be written now is written at the next start; lives that are over are known to be anyway.
+    // A failed write is repeated at the next start. Readers detect an exited process without the record.
     if let Err(error) = node.record.save(&directory.node(&node.name)) {
         tracing::warn!(node = node.name, %error, "failed to write the node record");
     }
@@ -434,10 +430,10 @@ fn set_tls(record: &mut NodeRecord, cluster: &TimCluster) {
     record.admin_tls = cluster.spec.listener(ListenerName::Admin).tls;
 }
 
-/// Names of all nodes that have a folder.
+/// Returns the names of all nodes that have a directory.
 ///
 /// # Errors
-/// The folder cannot be read.
+/// The directory cannot be read.
 pub fn known_nodes(directory: &ClusterDirectory) -> Result<Vec<String>, FileError> {
     let folder = directory.nodes();
     match std::fs::read_dir(&folder) {

@@ -1,12 +1,12 @@
-//! The process that runs a cluster: it observes, asks the planner, and carries out, as the operator does on Kubernetes.
+//! The process that runs a local cluster. Like the operator, it observes, plans and executes.
 //!
 //! ```text
-//!   files of the user ─┐                                ┌─▶ keys, certificates, DSN files
+//!   manifests ─────────┐                                ┌─▶ keys, certificates, DSN files
 //!   .tim/objects ──────┼─▶ Observed ─▶ plan() ─▶ Plan ──┼─▶ list of processes ─▶ runner ─▶ processes
 //!   processes, nodes ──┘                                └─▶ drain, undrain, control group
 //! ```
 //!
-//! It may be killed at any moment: everything it knows is in `.tim`, and the next one goes on from there.
+//! It can be killed at any time: all state is in `.tim`, and the next supervisor resumes from there.
 
 mod carry_out;
 mod liveness;
@@ -46,60 +46,55 @@ use tim_plan::intent::Intent;
 use tim_plan::observed::Secrets;
 use tokio::sync::{Notify, mpsc, watch};
 
-/// How often processes and files are looked at.
+/// Poll interval for processes and files.
 const TICK: Duration = Duration::from_millis(50);
-/// How often a plan is made while something is under way,
+/// Planning interval while a change is in progress.
 const PLAN_BUSY: Duration = Duration::from_millis(250);
-/// and when nothing is.
+/// Planning interval when idle.
 const PLAN_CALM: Duration = Duration::from_secs(1);
-/// How long certificates are believed to be as they were found.
+/// How long the observed keys and certificates are cached.
 const TRUST_LOOK: Duration = Duration::from_secs(30);
 
-/// What a supervisor is told.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// The folder `.tim`.
     pub directory: LocalDirectory,
-    /// Name of the cluster; its object is there.
+    /// Name of the cluster. Its object must be in the store.
     pub cluster: String,
-    /// The program of the nodes.
+    /// The node binary.
     pub program: PathBuf,
-    /// What `--port` insists on for clients of the first node.
+    /// The value of `--port`, which applies to the first node.
     pub client_port: Option<u16>,
     /// The value of `--public`.
     pub is_public: bool,
-    /// The user's files, watched.
+    /// The manifests to watch.
     pub source: Option<Source>,
 }
 
-/// How far a stop has gone.
+/// The requested shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Stop {
-    /// Go on.
+    /// None.
     #[default]
     Run,
-    /// Stop cleanly: nodes are asked to.
+    /// Graceful: nodes get SIGTERM.
     Cleanly,
-    /// Stop at once: nodes are killed. What they acknowledged is durable.
+    /// Immediate: nodes are killed. Acknowledged messages are durable.
     AtOnce,
 }
 
-/// The supervisor cannot go on. Nodes that run go on without it; the next one adopts them.
+/// The supervisor cannot continue. Its nodes keep running, and the next supervisor adopts them.
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisorError {
-    /// Objects.
     #[error(transparent)]
     Objects(#[from] ObjectError),
-    /// Files.
     #[error(transparent)]
     File(#[from] FileError),
-    /// Keys and certificates.
     #[error(transparent)]
     Trust(#[from] TrustFileError),
-    /// Something that the user has to decide otherwise.
+    /// The user must change the manifest or the command line.
     #[error("{0}")]
     Refused(Report),
-    /// The object of the cluster is gone.
+    /// The TimCluster has been deleted.
     #[error("the TimCluster object no longer exists")]
     Gone,
 }
@@ -130,14 +125,14 @@ pub struct Supervisor {
     liveness: std::collections::BTreeMap<String, Liveness>,
     liveness_sampled: Instant,
     revision: String,
-    /// The program as it was at the start: one that is built anew meanwhile takes effect at the next.
+    /// The node binary's fingerprint at startup. A rebuild takes effect with the next supervisor.
     image: String,
-    /// Lives that were seen serving, by node.
+    /// The UID of the instance last seen serving, by node.
     serving: std::collections::BTreeMap<String, String>,
     _lock: SupervisorLock,
 }
 
-/// Fingerprints of what was read last.
+/// Fingerprints of the objects as last read.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Seen {
     clusters: Vec<(PathBuf, std::time::SystemTime, u64)>,
@@ -145,10 +140,10 @@ struct Seen {
 }
 
 impl Supervisor {
-    /// Begins with what is there; running nodes are adopted.
+    /// Loads the cluster's state and adopts its running nodes.
     ///
     /// # Errors
-    /// See [`SupervisorError`]; nothing was started.
+    /// See [`SupervisorError`]. No node was started.
     pub fn new(
         settings: Settings,
         lock: SupervisorLock,
@@ -203,10 +198,10 @@ impl Supervisor {
         })
     }
 
-    /// Runs until it is told to stop, and stops the nodes then.
+    /// Runs until `stop` requests a shutdown, then stops the nodes.
     ///
     /// # Errors
-    /// See [`SupervisorError`]; nodes go on.
+    /// See [`SupervisorError`]. The nodes keep running.
     pub async fn run(mut self, mut stop: watch::Receiver<Stop>) -> Result<(), SupervisorError> {
         self.say_adopted();
         while *stop.borrow_and_update() == Stop::Run {
@@ -227,8 +222,7 @@ impl Supervisor {
         if self.read_changed_objects()? {
             self.plan_due = now;
         }
-        // Before the first plan nobody knows for which revision processes are to be started; a guess would be corrected by
-        // restarting each of them.
+        // The revision is unknown before the first plan. Starting with a guess would cost a restart of every node.
         if !self.revision.is_empty() && self.run_processes() {
             self.plan_due = now;
         }
@@ -242,7 +236,7 @@ impl Supervisor {
     }
 
     fn say(&self, event: Event) {
-        // Nodes come before words: a reader that does not read loses events, and no node waits for it.
+        // Drop the event if the queue is full, so that a slow reader never delays supervision.
         let _ = self.events.try_send(event);
     }
 
@@ -258,7 +252,7 @@ impl Supervisor {
         }
     }
 
-    /// Reads objects again if a file of them has changed.
+    /// Reloads the objects if any of their files has changed.
     fn read_changed_objects(&mut self) -> Result<bool, SupervisorError> {
         let seen = Seen {
             clusters: self.store.fingerprint::<TimCluster>(),
@@ -299,7 +293,7 @@ impl Supervisor {
         }
     }
 
-    /// Lets processes follow the workload. Says whether something happened to them.
+    /// Starts and stops processes to match the workload. Returns whether anything changed.
     fn run_processes(&mut self) -> bool {
         let replicas = self.wanted_processes();
         let grace = Duration::from_secs(u64::try_from(self.cluster.spec.drain.timeout_seconds).unwrap_or(0));
@@ -321,7 +315,7 @@ impl Supervisor {
         any
     }
 
-    /// Carries `storage.retain.whenScaled` out for nodes that are not wanted any more.
+    /// Applies `storage.retain.whenScaled` to nodes that were scaled in.
     fn delete_volumes_of_stopped(&mut self, happened: &[Event]) {
         if self.cluster.spec.storage.retain.when_scaled != RetainPolicy::Delete {
             return;
@@ -347,7 +341,7 @@ impl Supervisor {
             .collect()
     }
 
-    /// Looks, plans, does. Says whether something is under way.
+    /// Observes, plans and executes. Returns whether a change is in progress.
     async fn plan_and_carry_out(&mut self) -> Result<bool, SupervisorError> {
         self.look_at_trust()?;
         let mut observed = self.observe()?;

@@ -1,12 +1,12 @@
-//! Keys and certificates of a cluster, as files: what Secrets are on Kubernetes.
+//! A cluster's keys and certificates as files, in place of Kubernetes Secrets.
 //!
 //! ```text
-//! keys/keyring.toml, keys/storage.key      the cluster secret, and the key that seals what is stored
-//! keys/administrator.token                 what the first administrator calls with
+//! keys/keyring.toml, keys/storage.key      the cluster secret, and the key that encrypts stored data
+//! keys/administrator.token                 the first administrator's token
 //! keys/cluster.key                         the federation key
-//! tls/ca.crt, tls/ca.key                   the cluster's authority
-//! tls/operator.crt, tls/operator.key       the supervisor's own certificate
-//! tls/nodes/{ca.crt,NODE.crt,NODE.key}     what nodes read
+//! tls/ca.crt, tls/ca.key                   the cluster's CA
+//! tls/operator.crt, tls/operator.key       the supervisor's client certificate
+//! tls/nodes/{ca.crt,NODE.crt,NODE.key}     the files that nodes read
 //! ```
 
 use crate::directory::ClusterDirectory;
@@ -23,16 +23,16 @@ use tim_plan::trust::{
 };
 use zeroize::Zeroizing;
 
-/// Keys or certificates could not be made or kept.
+/// Keys or certificates could not be generated or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustFileError {
-    /// The files. Nothing was half written; retrying helps once the cause is gone.
+    /// An I/O error. Nothing was partially written. Retryable once the cause is fixed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The content. It stays so until the file is mended.
+    /// A file's content is invalid. Lasts until the file is fixed.
     #[error(transparent)]
     Trust(#[from] TrustError),
-    /// The authority is not there yet. Making it comes first in every plan.
+    /// The CA does not exist yet. Every plan creates it first.
     #[error("the certificate authority does not exist yet")]
     NoAuthority,
 }
@@ -45,7 +45,7 @@ pub struct TrustFiles {
 }
 
 impl TrustFiles {
-    /// Those in that folder; nothing is created.
+    /// Creates no files.
     pub fn new(directory: ClusterDirectory, cluster_id: String) -> Self {
         Self {
             directory,
@@ -53,30 +53,27 @@ impl TrustFiles {
         }
     }
 
-    /// The key ring.
     pub fn key_ring(&self) -> PathBuf {
         self.directory.keys().join(KEY_RING_FILE)
     }
 
-    /// The storage key.
     pub fn storage_key(&self) -> PathBuf {
         self.directory.storage_key()
     }
 
-    /// The first administrator's token.
     pub fn administrator_token(&self) -> PathBuf {
         self.directory.administrator_token()
     }
 
-    /// The folder that nodes read.
+    /// Returns the TLS directory that nodes read.
     pub fn node_directory(&self) -> PathBuf {
         self.directory.tls().join("nodes")
     }
 
-    /// What is there, as a plan wants to know it.
+    /// Returns the planner's view of the files.
     ///
     /// # Errors
-    /// A file is there and cannot be read, or the authority's is not one.
+    /// A file exists and cannot be read, or the CA is malformed.
     pub fn observe(&self) -> Result<Secrets, TrustFileError> {
         let mut secrets = Secrets::default();
         for kind in SecretKind::ALL {
@@ -103,7 +100,7 @@ impl TrustFiles {
         Ok(secrets)
     }
 
-    /// Makes what is missing; what is there stays.
+    /// Generates a secret unless it exists.
     ///
     /// # Errors
     /// See [`TrustFileError`].
@@ -143,7 +140,7 @@ impl TrustFiles {
         }
     }
 
-    /// Makes a new authority that is believed beside the old one.
+    /// Generates a new CA. The old one stays trusted.
     ///
     /// # Errors
     /// See [`TrustFileError`].
@@ -152,7 +149,7 @@ impl TrustFiles {
         self.write_authority(&present.renewed(&self.cluster_id, now)?)
     }
 
-    /// Makes certificates for nodes, and the supervisor's own if `operator`.
+    /// Issues certificates for `nodes`, and for the supervisor if `operator` is set.
     ///
     /// # Errors
     /// See [`TrustFileError`].
@@ -183,7 +180,7 @@ impl TrustFiles {
         Ok(())
     }
 
-    /// Takes away.
+    /// Deletes a secret.
     ///
     /// # Errors
     /// The files cannot be removed.
@@ -201,7 +198,7 @@ impl TrustFiles {
         Ok(())
     }
 
-    /// The file whose presence says that the whole is there.
+    /// Returns the file whose existence shows that the secret is complete.
     fn marker(&self, kind: SecretKind) -> PathBuf {
         match kind {
             SecretKind::Cluster => self.key_ring(),
@@ -214,7 +211,7 @@ impl TrustFiles {
     }
 
     fn write_authority(&self, authority: &Authority) -> Result<(), TrustFileError> {
-        // The key first: a certificate without its key would count as an authority that cannot issue.
+        // Write the key first. A certificate without its key would count as a CA that cannot issue.
         let folder = self.directory.tls();
         write_key(&folder.join(AUTHORITY_KEY_FILE), authority.key())?;
         Ok(write_atomically(
@@ -295,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_made_is_found_again_and_usable() {
+    fn generated_files_are_observed_and_usable() {
         let folder = tempfile::tempdir().unwrap();
         let files = files(folder.path());
         let now = Timestamp::now();
@@ -312,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_never_made_anew_and_never_readable_by_others() {
+    fn keys_are_private_and_never_regenerated() {
         let folder = tempfile::tempdir().unwrap();
         let files = files(folder.path());
         files.create(SecretKind::Storage, Timestamp::now()).unwrap();

@@ -1,4 +1,4 @@
-//! A cluster as any process of this machine can see it, whether or not somebody supervises it.
+//! Observes a local cluster from any process, with or without a supervisor.
 
 use crate::control::Controls;
 use crate::databases::{self, Place};
@@ -14,44 +14,41 @@ use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::names;
 use tim_proto::control::v1::StatusReply;
 
-/// A cluster at one moment.
+/// A snapshot of a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterView {
-    /// The object, with the status that the supervisor wrote last.
+    /// The object, with the supervisor's last status.
     pub cluster: TimCluster,
-    /// Who supervises it, if anybody does.
+    /// `None` if no supervisor is running.
     pub supervisor: Option<Holder>,
     /// The nodes, wanted or running, by ordinal.
     pub nodes: Vec<NodeView>,
-    /// The databases.
     pub places: Vec<Place>,
     /// Its repartitions, by name.
     pub repartitions: Vec<TimRepartition>,
 }
 
-/// A node at one moment.
+/// A snapshot of a node.
 #[derive(Debug, Clone)]
 pub struct NodeView {
-    /// Its name.
     pub name: String,
-    /// Whether the spec wants it.
+    /// Whether its ordinal is below the desired replica count.
     pub wanted: bool,
-    /// What is remembered of it; nothing before its first start.
+    /// `None` before its first start.
     pub record: Option<NodeRecord>,
-    /// Whether its process runs.
     pub running: bool,
-    /// What it said; nothing if it did not answer in time.
+    /// `None` if it did not respond in time.
     pub reply: Option<StatusReply>,
 }
 
 impl NodeView {
-    /// Number of its process, while it runs.
+    /// Returns the process ID while the node is running.
     pub fn pid(&self) -> Option<u32> {
         let record = self.record.as_ref().filter(|_| self.running)?;
         record.life.as_ref().map(|life| life.process.pid)
     }
 
-    /// For how long its process has run.
+    /// Returns the process's uptime.
     pub fn runs_for(&self) -> Option<Duration> {
         let record = self.record.as_ref().filter(|_| self.running)?;
         let life = record.life.as_ref()?;
@@ -59,7 +56,7 @@ impl NodeView {
     }
 }
 
-/// Looks at the cluster: every node is asked at the same time and may take `answer_max`.
+/// Observes the cluster. All nodes are queried concurrently, with the timeout `answer_max`.
 ///
 /// # Errors
 /// The objects cannot be read, or there is no such cluster.
@@ -77,7 +74,7 @@ pub async fn observe(
     let places = databases::places(&store, &folder, &cluster)?;
     let mut repartitions: Vec<TimRepartition> = store.list()?;
     repartitions.retain(|repartition| repartition.spec.cluster_ref.name == name);
-    // Before the supervisor has made its certificate nobody can be asked.
+    // Nodes cannot be queried until the supervisor has issued its client certificate.
     let controls = Controls::load(&folder.tls(), &cluster.cluster_id()).ok();
     let nodes = node_records(&folder, &cluster)?
         .into_iter()
@@ -115,7 +112,7 @@ async fn look(
     }
 }
 
-/// Wanted nodes and those that still run, by ordinal.
+/// Returns the wanted nodes and any others that are still running, by ordinal.
 fn node_records(
     folder: &ClusterDirectory,
     cluster: &TimCluster,
@@ -141,7 +138,7 @@ fn node_records(
     Ok(nodes)
 }
 
-/// Names of the clusters of that directory.
+/// Returns the names of the directory's clusters.
 ///
 /// # Errors
 /// The objects cannot be read.
@@ -149,8 +146,8 @@ pub fn cluster_names(directory: &LocalDirectory) -> Result<Vec<String>, ObjectEr
     ObjectStore::new(directory.objects()).names::<TimCluster>()
 }
 
-/// Stops the nodes of a cluster that nobody supervises: asks them to, waits, and kills what has not stopped in time.
-/// Says how many ran.
+/// Stops the nodes of a cluster without a supervisor, and kills those that outlast `grace`. Returns how many were
+/// running.
 ///
 /// # Errors
 /// The records cannot be read.
@@ -177,10 +174,10 @@ pub async fn stop_unsupervised(folder: &ClusterDirectory, grace: Duration) -> Re
     Ok(lives.len())
 }
 
-/// Throws a cluster's data, keys, logs and objects away. Nothing of it may run.
+/// Deletes a cluster's data, keys, logs and objects. None of its processes may be running.
 ///
 /// # Errors
-/// Something cannot be removed; the rest is still there then, and doing it again goes on.
+/// A file cannot be removed. Calling it again removes the rest.
 pub fn discard(directory: &LocalDirectory, name: &str) -> Result<(), ObjectError> {
     let store = ObjectStore::new(directory.objects());
     let repartitions: Vec<TimRepartition> = store.list()?;

@@ -1,4 +1,4 @@
-//! The list of processes that shall run: what a StatefulSet is on Kubernetes.
+//! The desired number of processes: the local counterpart of a StatefulSet.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{FileError, Readers, read_optional, remove_file, write_atomically};
@@ -6,31 +6,30 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use tim_plan::observed::Workload;
 
-/// What shall run, as it was written last.
+/// The persisted workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadRecord {
-    /// Identity.
     pub uid: String,
-    /// Rises with every write.
+    /// Incremented by every write.
     pub resource_version: u64,
     /// Ordinals `0 .. replicas` run.
     pub replicas: u32,
-    /// Hash of what new processes get.
+    /// Hash of the template for new processes.
     pub hash: String,
 }
 
 impl WorkloadRecord {
-    /// What was written last, if anything.
+    /// Reads the workload, if it exists.
     ///
     /// # Errors
-    /// The file is there and cannot be read.
+    /// The file exists and cannot be read.
     pub fn load(directory: &ClusterDirectory) -> Result<Option<Self>, FileError> {
         let content = read_optional(&path(directory))?;
         Ok(content.and_then(|content| serde_json::from_slice(&content).ok()))
     }
 
-    /// Writes the list, unless somebody has written it since `observed`.
+    /// Writes the workload, unless it has changed since `observed`.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -63,7 +62,7 @@ impl WorkloadRecord {
         Ok(true)
     }
 
-    /// Removes the list: nothing runs any more.
+    /// Removes the workload, which stops all nodes.
     ///
     /// # Errors
     /// The file cannot be removed.
@@ -71,7 +70,7 @@ impl WorkloadRecord {
         remove_file(&path(directory))
     }
 
-    /// As a plan wants to know it.
+    /// Converts to the planner's form.
     pub fn observed(&self) -> Workload {
         Workload {
             uid: self.uid.clone(),
@@ -98,7 +97,7 @@ mod tests {
     use crate::directory::LocalDirectory;
 
     #[test]
-    fn a_write_must_meet_what_was_observed() {
+    fn write_with_stale_version_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path()).cluster("chat");
         assert!(WorkloadRecord::load(&directory).unwrap().is_none());

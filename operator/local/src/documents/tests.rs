@@ -96,7 +96,7 @@ fn clusters_are_selected_by_their_unique_names() {
 }
 
 #[test]
-fn mistakes_are_told_with_file_line_and_nearest_name() {
+fn errors_report_file_line_and_suggestion() {
     let folder = tempfile::tempdir().unwrap();
     let path = write(
         folder.path(),
@@ -117,7 +117,7 @@ fn mistakes_are_told_with_file_line_and_nearest_name() {
 }
 
 #[test]
-fn an_identity_cannot_be_changed_afterwards() {
+fn cluster_id_is_immutable() {
     let folder = tempfile::tempdir().unwrap();
     let store = ObjectStore::new(folder.path().join("objects"));
     let path = write(folder.path(), "chat.yaml", CHAT);
@@ -131,7 +131,7 @@ fn an_identity_cannot_be_changed_afterwards() {
 }
 
 #[test]
-fn a_database_made_by_a_split_survives_a_file_that_does_not_name_it() {
+fn split_database_survives_manifest_that_omits_it() {
     let folder = tempfile::tempdir().unwrap();
     let store = ObjectStore::new(folder.path().join("objects"));
     let source = source(vec![write(folder.path(), "chat.yaml", CHAT)]);
@@ -186,7 +186,7 @@ fn commanded_repartition_settings_survive_an_apply_until_the_manifest_changes_th
 }
 
 #[test]
-fn replicas_of_the_command_line_hold_until_the_file_says_another_number() {
+fn replicas_flag_holds_until_manifest_count_changes() {
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "chat.yaml", CHAT);
     let source = Source {

@@ -18,7 +18,7 @@ fn cluster() -> TimCluster {
 }
 
 #[test]
-fn a_mistake_in_the_configuration_shows_before_any_node_starts() {
+fn invalid_configuration_is_reported_before_start() {
     assert_eq!(configuration_problem(&cluster()), None);
     let mut configured = cluster();
     configured
@@ -33,7 +33,7 @@ fn a_mistake_in_the_configuration_shows_before_any_node_starts() {
 }
 
 #[test]
-fn a_rebuilt_program_is_another_one() {
+fn rebuilt_binary_has_new_identity() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("tim-node");
     std::fs::write(&program, "one").unwrap();
@@ -44,7 +44,7 @@ fn a_rebuilt_program_is_another_one() {
 }
 
 #[test]
-fn the_configuration_is_one_that_nodes_accept() {
+fn rendered_configuration_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let launcher = launcher(folder.path());
     let ports = Ports {

@@ -55,7 +55,7 @@ fn generation_follows_the_spec_and_resource_version_every_write() {
 }
 
 #[test]
-fn a_new_apply_takes_back_what_a_command_changed_and_says_so() {
+fn apply_reverts_and_reports_command_changes() {
     let (_folder, store) = store();
     apply(&store, &cluster(3));
     scale(&store, 5);
@@ -69,7 +69,7 @@ fn a_new_apply_takes_back_what_a_command_changed_and_says_so() {
 }
 
 #[test]
-fn status_lives_beside_the_object_and_changes_no_version() {
+fn status_write_keeps_resource_version() {
     let (_folder, store) = store();
     apply(&store, &cluster(3));
     let before = store.fingerprint::<TimCluster>();
@@ -96,7 +96,7 @@ fn status_lives_beside_the_object_and_changes_no_version() {
 }
 
 #[test]
-fn what_adjust_keeps_survives_an_apply() {
+fn adjusted_fields_survive_apply() {
     let (_folder, store) = store();
     apply(&store, &cluster(3));
     scale(&store, 5);
@@ -143,7 +143,7 @@ fn two_writers_lose_no_change() {
 }
 
 #[test]
-fn an_object_that_is_not_there_is_named() {
+fn missing_object_error_names_it() {
     let (_folder, store) = store();
     let error = store
         .edit::<TimCluster, ObjectError>("none", |_| Ok(()))

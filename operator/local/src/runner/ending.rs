@@ -1,18 +1,16 @@
-//! How a process ended.
+//! Detects and describes the exit of a process.
 
 use crate::node_record::Life;
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Child;
 
-/// How a process ended.
+/// How a process exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// It was killed.
     Signal(i32),
-    /// It ended by itself.
     Code(i32),
-    /// It is gone; only its parent knew how, and that was an earlier supervisor.
+    /// The process was adopted, so its exit status is unavailable.
     Unknown,
 }
 
@@ -26,7 +24,7 @@ impl fmt::Display for Ending {
     }
 }
 
-/// How the process ended, if it has.
+/// Returns how the process exited, or `None` while it runs.
 pub(super) fn of(child: Option<&mut Child>, life: Option<&Life>) -> Option<Ending> {
     let life = life?;
     match child {

@@ -1,14 +1,13 @@
-//! When a process that ended is started again: at once, and with growing pauses when it keeps ending.
+//! The restart policy: immediate after the first exit, then with backoff.
 
 use std::time::{Duration, Instant};
 use tim_core::backoff::Backoff;
 
-/// A life of at least this length counts as a good one.
+/// A process that ran for at least this long resets the backoff.
 const GOOD_LIFE: Duration = Duration::from_secs(10);
-/// The pause before a restart.
 const BACKOFF: Backoff = Backoff::from_millis(250, 10_000);
 
-/// The memory of one node's ends.
+/// The restart history of one node.
 #[derive(Debug, Default)]
 pub(super) struct Restarts {
     ends_in_a_row: u32,
@@ -39,7 +38,7 @@ impl Restarts {
         } else {
             self.ends_in_a_row.saturating_add(1)
         };
-        // The first end is answered at once: a killed node shall be back before its clients notice.
+        // Restart at once after the first exit, to minimise the outage.
         let earlier = self.ends_in_a_row.checked_sub(2);
         let pause = earlier.map_or(Duration::ZERO, |earlier| BACKOFF.delay(earlier));
         self.not_before = Some(now + pause);
@@ -55,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_end_is_answered_at_once_and_repeated_ones_ever_later() {
+    fn first_restart_is_immediate_and_later_ones_back_off() {
         let start = Instant::now();
         let mut restarts = Restarts::default();
         assert!(restarts.is_due(start));
@@ -74,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_life_is_forgiven() {
+    fn long_run_resets_backoff() {
         let start = Instant::now();
         let mut restarts = Restarts::default();
         for _ in 0..5 {

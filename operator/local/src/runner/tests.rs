@@ -1,4 +1,4 @@
-//! Against a stand-in for `tim-node`: a shell script that sleeps. Only processes are looked at here.
+//! Tests of process management, with a shell script in place of `tim-node`.
 
 use super::*;
 use crate::directory::LocalDirectory;
@@ -81,7 +81,7 @@ impl Drop for Bench {
 }
 
 #[test]
-fn as_many_run_as_the_workload_says() {
+fn process_count_follows_replicas() {
     let mut bench = Bench::new("exec sleep 60");
     bench.tick(3);
     assert_eq!(Bench::running(&bench.runner), ["chat-0", "chat-1", "chat-2"]);
@@ -100,7 +100,7 @@ fn as_many_run_as_the_workload_says() {
 }
 
 #[test]
-fn a_killed_node_is_started_again_with_its_ports_and_told() {
+fn killed_node_is_reported_and_restarted_on_same_ports() {
     let mut bench = Bench::new("exec sleep 60");
     bench.tick(2);
     let (ports, life) = {
@@ -127,7 +127,7 @@ fn a_killed_node_is_started_again_with_its_ports_and_told() {
 }
 
 #[test]
-fn a_node_that_keeps_ending_is_said_so_and_not_started_in_a_rush() {
+fn crash_loop_is_reported_and_backs_off() {
     let mut bench = Bench::new("exit 3");
     bench.tick_until(1, |runner, _| {
         runner.node("chat-0").is_some_and(Managed::is_failing)
@@ -139,7 +139,7 @@ fn a_node_that_keeps_ending_is_said_so_and_not_started_in_a_rush() {
 }
 
 #[test]
-fn what_an_earlier_supervisor_left_running_is_adopted_and_watched() {
+fn orphaned_nodes_are_adopted_and_watched() {
     let mut bench = Bench::new("exec sleep 60");
     bench.tick(2);
     let mut next = bench.restarted_supervisor();
@@ -168,7 +168,7 @@ fn what_an_earlier_supervisor_left_running_is_adopted_and_watched() {
 }
 
 #[test]
-fn what_does_not_stop_when_asked_is_killed_after_its_grace() {
+fn node_that_ignores_sigterm_is_killed_after_grace() {
     let mut bench = Bench::new("trap '' TERM; while :; do sleep 0.05; done");
     bench.tick(1);
     let life = bench.runner.node("chat-0").unwrap().life().unwrap().clone();
@@ -238,7 +238,7 @@ fn other_cluster_does_not_take_the_ports_of_a_stopped_node() {
 }
 
 #[test]
-fn a_program_that_is_missing_is_a_trouble_and_no_crash() {
+fn missing_binary_is_reported() {
     let mut bench = Bench::new("exit 0");
     std::fs::remove_file(bench.folder.path().join("stand-in")).unwrap();
     bench.tick(1);
@@ -253,7 +253,7 @@ fn a_program_that_is_missing_is_a_trouble_and_no_crash() {
 }
 
 #[test]
-fn a_volume_goes_only_when_its_node_has_stopped() {
+fn volume_is_deleted_only_after_node_stops() {
     let mut bench = Bench::new("exec sleep 60");
     bench.tick(1);
     let volume = bench.folder.path().join(".tim/chat/nodes/chat-0/volume");

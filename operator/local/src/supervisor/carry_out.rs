@@ -1,4 +1,4 @@
-//! Doing what a plan says, with processes and files.
+//! Executes a plan with processes and files.
 
 use super::Supervisor;
 use super::liveness::{Finding, SAMPLE_INTERVAL};
@@ -18,7 +18,7 @@ use tim_plan::action::DeleteReason;
 use tim_plan::{Action, SecretKind};
 use tim_proto::control::v1::DrainRequest;
 
-/// An action was not carried out. The next plan, made of what is there then, begins with it.
+/// An action failed. The next plan retries it if it is still needed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ActionError {
     #[error(transparent)]
@@ -95,7 +95,7 @@ impl Supervisor {
             Action::CreateRepartition(step) => self.create_repartition(step),
             Action::CancelRepartition { name } => self.cancel_repartition(name),
             Action::DeleteRepartition { name } => Ok(self.store.delete::<TimRepartition>(name)?),
-            // Kinds of objects and volumes with a size exist on Kubernetes only; no plan for a laptop holds them.
+            // These actions apply only to Kubernetes objects and volumes, and never occur in a local plan.
             Action::ApplyObject(_)
             | Action::RemoveObject(_)
             | Action::GrowVolume { .. }
@@ -165,7 +165,7 @@ impl Supervisor {
         self.controls.clone().ok_or(ActionError::NoControls)
     }
 
-    /// Where that very life of a node is reached.
+    /// Returns the address of the node instance with this UID.
     fn address_of(&self, node: &str, uid: &str) -> Result<SocketAddr, ActionError> {
         let managed = self
             .runner

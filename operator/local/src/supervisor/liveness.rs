@@ -1,6 +1,7 @@
-//! Decides whether a node that does not answer status requests is slow or hung. Pure.
+//! Decides whether a node that does not respond to status requests is slow or hung. Pure.
 //!
-//! Elapsed time cannot tell the two apart on a busy machine, so the decision uses what the scheduler gave the process.
+//! Elapsed time cannot distinguish the two on a busy machine, so the decision uses the process's scheduler state and
+//! CPU time.
 
 use crate::process::{Activity, Usage};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The observation that a plan is made from.
+//! Builds the planner's observation of a local cluster.
 
 use super::{Supervisor, SupervisorError};
 use crate::certificates;
@@ -17,13 +17,13 @@ use tim_plan::databases::Usage;
 use tim_plan::federation::{Resolved, directory_node};
 use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, Trouble};
 
-/// An answer older than this says nothing about now.
+/// An older status response is stale.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(3);
 
 impl Supervisor {
     pub(super) fn observe(&mut self) -> Result<Observed, SupervisorError> {
         let mut cluster = self.cluster.clone();
-        // There are no images here: what runs is the program beside this one.
+        // Local nodes run a binary, not an image.
         cluster.spec.image = None;
         let further = databases::write_config_secrets(&self.store, &self.directory, &cluster)?;
         let settings = cluster.spec.federation.iter();
@@ -65,8 +65,8 @@ impl Supervisor {
             listener_certificates: issued.observed,
             config_secrets: further.hashes,
             desired: BTreeMap::new(),
-            // Processes take their files when they start, and the revision says when to start them anew: the list itself
-            // holds nothing but a number.
+            // The workload holds only a replica count. Processes read their files at startup, and the revision triggers
+            // restarts.
             desired_workload: String::from("processes"),
             present: BTreeMap::new(),
             workload: workload.as_ref().map(WorkloadRecord::observed),
@@ -106,7 +106,7 @@ impl Supervisor {
             });
             cluster.spec.listeners.extend(required);
         }
-        // Nothing balances the load here, so other clusters connect to the node that runs the directory.
+        // There is no load balancer, so other clusters connect directly to the node that runs the directory.
         let nodes = Vec::from_iter(self.runner.nodes().filter_map(|node| self.observe_node(node)));
         let standby = directory_node(&nodes).filter(|node| node.ordinal != 0);
         let ports = match standby.and_then(|node| self.runner.node(&node.name)) {
@@ -125,7 +125,7 @@ impl Supervisor {
             observed: report.observed().to_owned(),
         });
         let Some(life) = node.life() else {
-            // A process that is about to be started again is no node; one that cannot be started is.
+            // A node between two processes is omitted, unless it fails to start.
             return trouble.map(|trouble| Node {
                 name: node.name.clone(),
                 ordinal: node.ordinal,
@@ -165,7 +165,7 @@ impl Supervisor {
         })
     }
 
-    /// What that life said, if it said it lately.
+    /// Returns the instance's status response, unless it is stale.
     pub(super) fn fresh_answer(&self, uid: &str) -> Option<Answer> {
         self.poller
             .as_ref()?
@@ -180,7 +180,7 @@ impl Supervisor {
             .ok()
     }
 
-    /// How many processes the list says.
+    /// Returns the workload's replica count.
     pub(super) fn wanted_processes(&self) -> u32 {
         match WorkloadRecord::load(&self.directory) {
             Ok(record) => record.map_or(0, |record| record.replicas),

@@ -1,10 +1,10 @@
-//! What is wrong, told once and only when it lasts: a start and a restart have words of their own.
+//! Reports each problem once, and only if it lasts. Starts and restarts have their own events.
 
 use crate::event::Event;
 use std::time::{Duration, Instant};
 use tim_catalogue::{Report, node};
 
-/// A problem is told when it has lasted this long.
+/// A problem is reported once it has lasted this long.
 const TOLD_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(super) struct Problems {
 }
 
 impl Problems {
-    /// What to tell now that these are the problems.
+    /// Updates the current problems, and returns the events to report.
     pub(super) fn follow(&mut self, now_wrong: Vec<Report>, now: Instant) -> Vec<Event> {
         let mut events = Vec::new();
         self.known.retain(|known| {
@@ -69,7 +69,7 @@ mod tests {
     use tim_catalogue::storage;
 
     #[test]
-    fn a_problem_is_told_once_when_it_lasts_and_once_when_it_is_over() {
+    fn lasting_problem_and_its_resolution_are_reported_once() {
         let start = Instant::now();
         let report = Report::new(&storage::UNREACHABLE, "d0 refuses connections");
         let mut problems = Problems::default();
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_heals_at_once_is_never_told() {
+    fn brief_problem_is_not_reported() {
         let start = Instant::now();
         let mut problems = Problems::default();
         let report = Report::new(&storage::UNREACHABLE, "d0 refuses connections");

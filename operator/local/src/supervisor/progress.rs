@@ -1,29 +1,29 @@
-//! How far a start is, told step by step.
+//! Reports startup progress step by step.
 
 use crate::event::{Event, Step};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tim_proto::control::v1::{Database, NodeState, StatusReply};
 
-/// What a step waits for is said again at most this often.
+/// Minimum interval between two reports of a wait.
 const WAITING_INTERVAL: Duration = Duration::from_secs(2);
-/// Nothing is said of a wait shorter than this.
+/// A shorter wait is not reported.
 const WAITING_MIN: Duration = Duration::from_millis(300);
 
-/// What the steps are judged from.
+/// The state from which the steps are evaluated.
 #[derive(Debug)]
 pub(super) struct Picture<'a> {
     /// Names of the wanted nodes.
     pub(super) wanted: &'a [String],
-    /// Wanted nodes that have no certificate yet.
+    /// The number of wanted nodes without a certificate.
     pub(super) without_certificate: usize,
     /// Names of the declared databases.
     pub(super) databases: &'a [String],
-    /// What nodes said lately, by name.
+    /// Recent status responses, by node name.
     pub(super) replies: &'a [(String, StatusReply)],
 }
 
-/// Steps that are done.
+/// Tracks the completed steps.
 #[derive(Debug)]
 pub(super) struct Progress {
     done: BTreeSet<Step>,
@@ -42,12 +42,12 @@ impl Progress {
         }
     }
 
-    /// Whether everything was as the spec wants it once.
+    /// Returns whether the cluster has matched its spec at least once.
     pub(super) fn is_ready(&self) -> bool {
         self.ready
     }
 
-    /// What to tell now. Steps are told in their order, each once.
+    /// Returns the events to report. Each step is reported once, in order.
     pub(super) fn follow(&mut self, picture: &Picture<'_>, now: Instant) -> Vec<Event> {
         let mut events = Vec::new();
         if self.ready {
@@ -91,7 +91,7 @@ impl Progress {
     }
 }
 
-/// Particulars of a step that is done, or what it waits for.
+/// Returns the details of a completed step, or as the error what it is waiting for.
 fn judge(step: Step, picture: &Picture<'_>) -> Result<String, String> {
     match step {
         Step::Trust => match picture.without_certificate {
@@ -121,13 +121,13 @@ fn databases(picture: &Picture<'_>) -> Result<String, String> {
     Ok(picture.databases.join(", "))
 }
 
-/// What nodes say of a database.
+/// Returns each node's report of a database.
 fn told<'a>(picture: &Picture<'a>, name: &'a str) -> impl Iterator<Item = &'a Database> {
     let databases = picture.replies.iter().flat_map(|(_, reply)| &reply.databases);
     databases.filter(move |database| database.name == name)
 }
 
-/// The lowest schema of any database, if all are known: the others can do more.
+/// Returns the lowest schema version of any database, if all are known.
 fn schema(picture: &Picture<'_>) -> Option<u64> {
     let each = picture
         .databases
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_told_in_order_and_once_and_then_it_is_ready() {
+    fn steps_are_reported_once_in_order_before_ready() {
         let start = Instant::now();
         let wanted = ["chat-0".to_owned(), "chat-1".to_owned()];
         let databases = ["d0".to_owned()];
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_that_one_database_does_not_tell_are_left_out() {
+    fn totals_are_omitted_unless_every_database_reports() {
         let picture = Picture {
             wanted: &["chat-0".to_owned()],
             without_certificate: 0,
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_says_the_cause_that_a_node_gives() {
+    fn wait_shows_cause_reported_by_node() {
         let start = Instant::now();
         let mut broken = reply(NodeState::Joining, false);
         broken.databases[0].reachable = false;

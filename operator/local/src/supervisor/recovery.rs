@@ -1,20 +1,17 @@
-//! What users noticed of a node's end: how long until it served again, and until their sessions were back.
+//! Measures the impact of a node's crash: the time until it serves again, and until its sessions have reconnected.
 
 use crate::event::Event;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Sessions that are not back by then are told as not back.
+/// How long to wait for sessions to reconnect before reporting the recovery without them.
 const SESSIONS_WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// One node at one moment.
+/// A sample of one node.
 #[derive(Debug, Clone)]
 pub(super) struct Seen {
-    /// Its name.
     pub(super) node: String,
-    /// Whether it serves.
     pub(super) serving: bool,
-    /// Its sessions.
     pub(super) sessions: u64,
 }
 
@@ -28,7 +25,7 @@ struct Recovery {
     back_after: Option<Duration>,
 }
 
-/// Ends that are not over yet.
+/// The recoveries in progress.
 #[derive(Debug, Default)]
 pub(super) struct Recoveries {
     open: BTreeMap<String, Recovery>,
@@ -36,7 +33,7 @@ pub(super) struct Recoveries {
 }
 
 impl Recoveries {
-    /// A node ended although nobody had asked it to.
+    /// Records an unexpected exit.
     pub(super) fn ended(&mut self, node: &str, how: &str, now: Instant) {
         let sessions_in_all_before = self.last.values().sum();
         let sessions_lost = self.last.remove(node).unwrap_or(0);
@@ -48,22 +45,22 @@ impl Recoveries {
             serving_after: None,
             back_after: None,
         };
-        // If it ends again before it recovered, the first end is what its users remember.
+        // If it exits again before recovering, the outage still counts from the first exit.
         self.open.entry(node.to_owned()).or_insert(recovery);
     }
 
-    /// Whether any node is recovering.
+    /// Returns whether any node is recovering.
     pub(super) fn is_any_open(&self) -> bool {
         !self.open.is_empty()
     }
 
-    /// Whether the node is recovering: its serving again is told as a recovery.
+    /// Returns whether the node is recovering. If so, its return to service is reported as a recovery.
     pub(super) fn is_open(&self, node: &str) -> bool {
         self.open.contains_key(node)
     }
 
-    /// What to tell now. `outstanding` are messages that a running load tool has had acknowledged and not seen arrive: they
-    /// are given the same time as sessions, and what is left of them then is lost.
+    /// Returns the events to report. `outstanding` counts a running load generator's acknowledged but undelivered
+    /// messages. They get the same time as sessions, and then count as lost.
     pub(super) fn follow(&mut self, seen: &[Seen], outstanding: Option<u64>, now: Instant) -> Vec<Event> {
         let in_all: u64 = seen.iter().map(|node| node.sessions).sum();
         let mut events = Vec::new();
@@ -122,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recovery_is_told_when_as_many_sessions_are_back_wherever() {
+    fn recovery_is_reported_once_sessions_reconnect_to_any_node() {
         let start = Instant::now();
         let mut recoveries = Recoveries::default();
         assert!(
@@ -155,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_sessions_is_told_as_soon_as_it_serves() {
+    fn node_without_sessions_recovers_when_it_serves() {
         let start = Instant::now();
         let mut recoveries = Recoveries::default();
         recoveries.ended("a", "exit code 1", start);
@@ -173,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_a_load_are_waited_for_and_then_counted() {
+    fn outstanding_messages_are_awaited_then_counted_as_lost() {
         let start = Instant::now();
         let all = seen([("a", true, 1), ("b", true, 1)]);
         let mut recoveries = Recoveries::default();

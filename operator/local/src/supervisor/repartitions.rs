@@ -16,18 +16,18 @@ use tim_plan::control_api;
 use tim_plan::observed::{Observed, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Action, Known};
 
-/// What is remembered between two looks.
+/// State kept between two polls.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     /// The milestone that was reported last, by name.
     said: BTreeMap<String, Milestone>,
     due: Option<Instant>,
-    /// Fingerprint of the objects at the last look. A changed object is handled at once.
+    /// Fingerprint of the objects at the last poll. A changed object is handled at once.
     fingerprint: Vec<(PathBuf, SystemTime, u64)>,
 }
 
 impl Supervisor {
-    /// The repartitions of this cluster, the oldest first.
+    /// Returns this cluster's repartitions, oldest first.
     pub(super) fn own_repartitions(&self) -> Result<Vec<TimRepartition>, SupervisorError> {
         let mut own: Vec<TimRepartition> = self.store.list()?;
         own.retain(|repartition| repartition.spec.cluster_ref.name == self.settings.cluster);
@@ -35,13 +35,13 @@ impl Supervisor {
         Ok(own)
     }
 
-    /// Those that have not ended, as the cluster's plan wants to know them.
+    /// Returns the unfinished repartitions, for the cluster planner.
     pub(super) fn repartition_summaries(&self) -> Result<Vec<RepartitionSummary>, SupervisorError> {
         let own = self.own_repartitions()?;
         Ok(own.iter().filter_map(RepartitionSummary::of).collect())
     }
 
-    /// The repartitions that were created for a declarative layout, including finished ones.
+    /// Returns the repartitions that were created for a declarative layout, including finished ones.
     pub(super) fn layout_steps(&self) -> Result<Vec<TimRepartition>, SupervisorError> {
         let mut own = self.own_repartitions()?;
         own.retain(|repartition| tim_plan::layout::step_number(repartition).is_some());
@@ -62,7 +62,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Brings each repartition one step further. Says whether one is under way.
+    /// Reconciles each repartition once. Returns whether one is in progress.
     pub(super) async fn drive_repartitions(&mut self, observed: &Observed) -> Result<bool, SupervisorError> {
         let unchanged = self.repartitions.fingerprint == self.seen.repartitions;
         if unchanged && self.repartitions.due.is_some_and(|due| Instant::now() < due) {
@@ -75,7 +75,7 @@ impl Supervisor {
         let mut busy = false;
         for repartition in own {
             let unfinished = !is_over(&repartition);
-            // One that has ended is looked at until its finalizer is in order, and then left alone.
+            // A finished repartition is reconciled only until it has its finalizer.
             if unfinished || !has_finalizer(&repartition) {
                 Box::pin(self.drive(repartition, observed)).await?;
             }
@@ -150,7 +150,7 @@ impl Supervisor {
         }
     }
 
-    /// Asks node after node; the first that knows the operation is believed.
+    /// Queries the nodes in turn, and returns the first report of the operation.
     async fn known(&self, operation_id: &str) -> Known {
         let mut known = Known::Silence;
         let Ok(controls) = self.asking() else {
@@ -170,7 +170,7 @@ impl Supervisor {
         known
     }
 
-    /// Nodes that answer, the control group's leader first: it drives the work.
+    /// Returns the responding nodes. The control group's leader is first, because it runs the operation.
     fn answering(&self) -> Vec<(String, SocketAddr)> {
         let mut replies = self.fresh_replies();
         replies.sort_by_key(|(_, reply)| !reply.control_group.as_ref().is_some_and(|group| group.leader));
@@ -183,7 +183,7 @@ impl Supervisor {
             .collect()
     }
 
-    /// Carries the actions out. What the nodes refuse comes back as code and details.
+    /// Executes the actions. Returns the error code and details if the nodes refuse one.
     async fn carry_out_repartition(
         &self,
         name: &str,

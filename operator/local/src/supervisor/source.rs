@@ -1,4 +1,4 @@
-//! The user's files, watched: an edit is an apply of the whole file, or a refusal that leaves everything as it was.
+//! Watches the manifests. An edit applies them in full, or changes nothing if they are invalid.
 
 use crate::directory::LocalDirectory;
 use crate::documents::{Source, SourceError};
@@ -6,10 +6,9 @@ use crate::event::Event;
 use crate::objects::ObjectStore;
 use std::time::{Duration, Instant, SystemTime};
 
-/// A file that has just changed is read after this time, so that an editor can finish with it.
+/// Delay before a changed file is read, so that an editor can finish writing it.
 const SETTLE: Duration = Duration::from_millis(100);
 
-/// Watches the files.
 #[derive(Debug)]
 pub(super) struct SourceWatcher {
     source: Source,
@@ -20,7 +19,7 @@ pub(super) struct SourceWatcher {
 }
 
 impl SourceWatcher {
-    /// Begins with the files as they are: they have been applied.
+    /// Starts from the files' current state, which must already be applied.
     pub(super) fn new(source: Source, is_public: bool) -> Self {
         let seen = source.fingerprint();
         Self {
@@ -32,12 +31,13 @@ impl SourceWatcher {
         }
     }
 
-    /// Whether the last change of the object came from here; asked once per change.
+    /// Returns whether this watcher made the object's last change, and resets the flag.
     pub(super) fn take_applied(&mut self) -> bool {
         std::mem::take(&mut self.applied)
     }
 
-    /// Applies the files if they have changed: nothing to do, done (with what to tell), or refused.
+    /// Applies the files if they have changed. Returns `None` if they have not, or else an event to report or the
+    /// error.
     pub(super) fn look(&mut self, directory: &LocalDirectory) -> Option<Result<Option<Event>, SourceError>> {
         let now = self.source.fingerprint();
         if now != self.seen {

@@ -1,4 +1,4 @@
-//! Following nodes between plans, and stopping them all at the end.
+//! Tracks the nodes between plans, and stops them at shutdown.
 
 use super::progress::Picture;
 use super::recovery::Seen;
@@ -10,14 +10,14 @@ use tim_plan::names;
 use tim_proto::control::v1::{NodeState, StatusReply};
 use tokio::sync::watch;
 
-/// How long nodes get to stop when the whole cluster stops: there is nowhere to move sessions to, and what was
-/// acknowledged is durable.
+/// Grace period when the whole cluster stops. It is short: sessions have no node to move to, and acknowledged messages
+/// are durable.
 const STOP_ALL_GRACE: Duration = Duration::from_secs(8);
-/// Asked a second time a node no longer hands over: there is nobody left to take it.
+/// Delay before a second SIGTERM, which makes a node skip its handover. No other node is left to take over.
 const INSIST_AFTER: Duration = Duration::from_secs(2);
 
 impl Supervisor {
-    /// Tells what nodes have come to since the last tick.
+    /// Reports changes in the nodes' state since the last tick.
     pub(super) fn follow_nodes(&mut self) {
         let now = Instant::now();
         let replies = self.fresh_replies();
@@ -48,7 +48,7 @@ impl Supervisor {
         }
     }
 
-    /// Messages that a running load tool still misses; a file that cannot be read says nothing.
+    /// Returns a running load generator's undelivered messages, or `None` if its file cannot be read.
     fn outstanding(&self) -> Option<u64> {
         LoadRecord::load(&self.directory)
             .ok()
@@ -78,7 +78,7 @@ impl Supervisor {
         }
     }
 
-    /// What living nodes said lately, by name.
+    /// Returns the recent status responses of running nodes, by name.
     pub(super) fn fresh_replies(&self) -> Vec<(String, StatusReply)> {
         self.runner
             .nodes()
@@ -89,7 +89,7 @@ impl Supervisor {
             .collect()
     }
 
-    /// Nodes that serve and did not before; starts and recoveries have words of their own.
+    /// Reports nodes that have started serving. Startup and recoveries have their own events.
     fn tell_new_nodes(&mut self, seen: &[Seen]) {
         let mut told = std::mem::take(&mut self.serving);
         told.retain(|name, _| seen.iter().any(|node| node.node == *name && node.serving));
@@ -122,7 +122,7 @@ impl Supervisor {
         self.serving = told;
     }
 
-    /// Stops all nodes; returns when none runs.
+    /// Stops all nodes, and returns once none is running.
     pub(super) async fn stop_all(&mut self, mut stop: watch::Receiver<Stop>) {
         let at_once = *stop.borrow_and_update() == Stop::AtOnce;
         let nodes = self
