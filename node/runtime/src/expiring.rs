@@ -6,7 +6,7 @@ use std::hash::Hash;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A cached value and its expiry time. @b0fxxxx -
+/// A cached value and its expiry time.
 type Entry<V> = (V, Instant);
 
 /// A concurrent cache with a capacity and a time to live.

@@ -185,7 +185,7 @@ impl DataCenters {
         });
     }
 
-    /// Returns this node's progress in retiring a peer. @182xxxx -
+    /// Returns this node's progress in retiring a peer.
     pub fn retirement(&self, peer: DataCenterNumber) -> Retirement {
         let peers = self.peers.borrow();
         peers.get(&peer).map(|peer| peer.retirement).unwrap_or_default()
