@@ -1,4 +1,4 @@
-//! A frame that has not arrived whole: what it takes of the node's memory, and how long nothing more has come of it.
+//! Tracks an incomplete incoming frame: its memory, and how long it has stalled.
 
 use crate::pool::{Loss, Pool, Share};
 use std::sync::Arc;
@@ -6,25 +6,26 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tim_core::time::Moment;
 
-/// Frames up to this size are not watched: they cost no more than the connection that sends them.
+/// Frames up to this size are not tracked, because they cost no more than their connection.
 const WATCHED_BYTES: usize = 4 << 10;
-/// How long a frame may stand still.
+/// How long a frame may stall.
 pub(super) const STANDSTILL: Duration = Duration::from_secs(30);
-/// A single byte more is no progress: clients ping while they send nothing.
+/// Growth by a single byte is not progress, because idle clients send one-byte pings.
 pub(super) const PING_BYTES: usize = 1;
 
-/// One frame on its way.
+/// An incomplete frame.
 #[derive(Debug)]
 pub(super) struct Arriving {
     share: Share,
-    /// Since when nothing more has come.
+    /// When it last made progress.
     since: Moment,
-    /// Nothing is read from the client just now, so nothing can come.
+    /// Reading from the client is paused, so the frame cannot progress.
     is_paused: bool,
 }
 
 impl Arriving {
-    /// Notes what a connection holds of a frame; `always`: whatever its size. Nothing where it need not be watched.
+    /// Records that a connection holds `bytes` of a frame. Sets `this` to `None` for a small frame, unless `always` is
+    /// set.
     pub(super) fn note(
         this: &mut Option<Box<Self>>,
         pool: &Arc<Pool>,
@@ -51,18 +52,18 @@ impl Arriving {
         arriving.share.set(bytes);
     }
 
-    /// Nothing is read from the client.
+    /// Suspends the stall timeout while the client is not being read.
     pub(super) fn pause(&mut self) {
         self.is_paused = true;
     }
 
-    /// When it has stood still for too long; never while nothing is read.
+    /// Returns when the frame times out, or `None` while reading is paused.
     pub(super) fn deadline(&self) -> Option<Moment> {
         let limit = STANDSTILL.as_millis() as u64;
         (!self.is_paused).then(|| self.since.plus_ms(limit))
     }
 
-    /// Ready when others need the memory.
+    /// Ready once the connection is evicted to free memory.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         self.share.poll_yields(context)
     }
@@ -75,7 +76,7 @@ mod tests {
     const KIB: usize = 1 << 10;
 
     #[test]
-    fn it_may_stand_still_for_a_while_unless_nobody_reads_it() {
+    fn stalled_frame_times_out_unless_reading_is_paused() {
         let pool = Pool::new(100 * KIB);
         let mut frame = None;
         let note = |frame: &mut Option<Box<Arriving>>, bytes, now| {

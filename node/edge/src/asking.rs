@@ -1,36 +1,36 @@
-//! A large request that is being answered. Until its client has read the answer it counts among the frames on their way, of which it
-//! was one before; where those are too much, whoever takes of them for longest yields.
+//! Memory accounting for a large request. It keeps counting against the pool of incomplete frames until its client has
+//! read the response. When the pool is full, the oldest holder is evicted.
 
 use crate::pool::{Loss, Pool, Share};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-/// Requests up to this size cost no more than the connection that sends them.
+/// Requests up to this size are not counted, because they cost no more than their connection.
 const UNCOUNTED_BYTES: usize = 4 << 10;
-/// A list of short ids takes so much more in memory than in its frame.
+/// A decoded list of short IDs takes this many times its size in the frame.
 const MEMORY_OF_LISTS: usize = 4;
 
-/// What one connection takes; nothing for nearly all.
+/// A connection's share of the pool. Nearly always `None`.
 #[derive(Debug, Default)]
 pub(super) struct Asking(Option<Box<Share>>);
 
 impl Asking {
-    /// A request of that size is being answered.
+    /// Starts counting a request of `frame_bytes`.
     pub(super) fn begin(&mut self, pool: &Arc<Pool>, frame_bytes: usize) {
         if frame_bytes > UNCOUNTED_BYTES && self.0.is_none() {
             let mut share = Box::new(pool.begin(Loss::Connection));
-            // One of any size is let through.
+            // Capped, so that a single request of any size fits.
             share.set((frame_bytes * MEMORY_OF_LISTS).min(pool.most_bytes()));
             self.0 = Some(share);
         }
     }
 
-    /// Nothing is asked any more.
+    /// Releases the share.
     pub(super) fn end(&mut self) {
         self.0 = None;
     }
 
-    /// Ready when others need the memory.
+    /// Ready once the connection is evicted to free memory.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         self.0
             .as_ref()
@@ -44,7 +44,7 @@ mod tests {
     use std::task::Waker;
 
     #[test]
-    fn whoever_asks_for_longest_yields_and_small_requests_never() {
+    fn only_the_oldest_large_request_is_evicted() {
         let pool = Pool::new(100 << 10);
         let context = Context::from_waker(Waker::noop());
         let [mut small, mut first, mut second] = [(); 3].map(|()| Asking::default());

@@ -31,7 +31,7 @@ use tower_http::cors::{Any, CorsLayer};
 const LINGER: Duration = Duration::from_secs(5);
 /// Content is copied to the connection in pieces of this size, so that a stalled one keeps no larger buffer alive.
 const PIECE_BYTES: usize = 16 << 10;
-/// `POST` stands for another method, in tus clients that cannot send `PATCH`.
+/// tus clients that cannot send `PATCH` use `POST` with a method override.
 const METHODS: [Method; 6] = [
     Method::GET,
     Method::HEAD,
@@ -117,7 +117,7 @@ fn error_response(error: &Error) -> Response {
     (status, retry, Json(body)).into_response()
 }
 
-/// What a request does to an upload.
+/// A request's operation on an upload.
 enum Step {
     Whole,
     /// Continues at this offset, or queries it.

@@ -1,8 +1,8 @@
-//! The chat page on `/chat`: a client for the browser, of plain files that are part of the program.
+//! The chat page at `/chat`: a browser client made of static files that are embedded in the binary.
 //!
-//! It speaks the JSON form of the protocol with this very port, with another data centre after a failover, and with the mailboxes of
-//! private contacts; the policy sent along has browsers hold it to that. Names and messages of strangers are shown there, so text can
-//! never become markup: `require-trusted-types-for` has the browser refuse every attempt.
+//! It speaks the JSON form of the protocol to this port, to another data centre after a failover, and to the mailboxes
+//! of private contacts. The content security policy allows nothing else. The page shows untrusted names and messages,
+//! so `require-trusted-types-for` makes the browser refuse to parse any text as markup.
 
 use crate::edge::Edge;
 use axum::body::Bytes;
@@ -25,14 +25,14 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
 const WASM: &str = "application/wasm";
 
-/// What a browser may do on the page. `'self'` of `connect-src` covers the WebSocket of the same host and port.
-/// `blob:` is for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
+/// The content security policy. `'self'` in `connect-src` covers the WebSocket on the same host and port. `blob:` is
+/// for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
 const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; media-src 'self' blob:; \
      script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
      frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types service-worker";
 
-/// Sent with each file. Browsers keep the files and ask each time whether they are still the ones: a page must not be put
-/// together of two versions after an upgrade.
+/// Sent with each file. Browsers cache the files but revalidate them on every use, so that a page never mixes two
+/// versions after an upgrade.
 const HEADERS: [(HeaderName, &str); 5] = [
     (header::CONTENT_SECURITY_POLICY, POLICY),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -44,7 +44,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
     ),
 ];
 
-/// One file: its path on the port, its type, what is in it.
+/// A static file of the page.
 struct File {
     path: &'static str,
     content_type: &'static str,
@@ -186,8 +186,7 @@ const FILES: &[File] = files![
     "/chat/wasm/LICENSES.txt" TEXT "../../sdk/wasm/LICENSES.txt",
 ];
 
-/// What tells one version of the whole page from another: one that was loaded before an upgrade sees by it that there is
-/// another one now.
+/// A hash of all files. A page that was loaded before an upgrade uses it to detect the new version.
 static VERSION: LazyLock<String> = LazyLock::new(|| version(FILES));
 
 fn version(files: &[File]) -> String {
@@ -195,23 +194,23 @@ fn version(files: &[File]) -> String {
     digest(&contents.concat())
 }
 
-/// What the page has to know of the server before anybody logs in.
+/// The server settings that the page needs before login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct About {
-    /// Whether anybody may make an account.
+    /// Whether registration is open.
     registration: bool,
     /// Whether the cluster is part of a network.
     federation: bool,
     /// Whether accounts that are not friends may message each other.
     non_friend_messages: bool,
-    /// The nodes that live.
+    /// The live nodes.
     nodes: Vec<NamedNode>,
     /// The version of the page.
     page: &'static str,
 }
 
-/// A node, and the number that logins at it answer.
+/// A node, and the number that identifies it in login responses.
 #[derive(Serialize)]
 struct NamedNode {
     name: String,
@@ -235,9 +234,8 @@ async fn about(State(edge): State<Arc<Edge>>) -> Response {
     (HEADERS, Json(about)).into_response()
 }
 
-/// The routes of the page.
 pub(crate) fn router() -> Router<Arc<Edge>> {
-    // Relative links of the page are meant from `/chat`.
+    // The page's relative links assume the base `/chat`.
     let start = Router::new()
         .route("/chat/", get(|| async { Redirect::permanent("../chat") }))
         .route("/chat/about", get(about));
@@ -306,7 +304,7 @@ fn policy_with(urls: impl Iterator<Item = String>, mailboxes: &str) -> HeaderVal
     HeaderValue::try_from(policy).unwrap_or(HeaderValue::from_static(POLICY))
 }
 
-/// What tells one version of a file from another.
+/// Returns a file's `ETag`.
 fn tag(content: &[u8]) -> String {
     format!("\"{}\"", digest(content))
 }
@@ -389,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn one_file_that_differs_makes_another_version() {
+    fn changing_any_file_changes_the_version() {
         let page = |script| {
             let file = |path, content: &'static str| File {
                 path,

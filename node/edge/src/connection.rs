@@ -1,8 +1,9 @@
-//! One WebSocket connection: frames in, strictly in order, frames out, and what others post to its session.
+//! One WebSocket connection: handles incoming frames strictly in order, writes outgoing frames, and receives the inputs
+//! that other tasks post to its session.
 //!
-//! The task is one small future. It never waits for a write with other work at hand: frames queue in the [`Outbox`],
-//! and reading stops while an operation of this connection (a login, a look into the database) is under way, or while
-//! as many messages as allowed have no outcome yet; what the client sends meanwhile stays in its socket.
+//! The task is one small future, and never blocks on a write: outgoing frames queue in the [`Outbox`]. Reading pauses
+//! while an operation of this connection (a login or a database query) runs, or while the maximum number of messages
+//! awaits an outcome. Further input then stays in the socket.
 
 mod closing;
 mod commands;
@@ -40,7 +41,7 @@ use tokio_tungstenite::WebSocketStream;
 /// A client's WebSocket.
 pub(super) type Socket = WebSocketStream<ClientStream>;
 
-/// What an operation does to its connection when it is done.
+/// The function that a finished operation applies to its connection.
 pub(crate) type Continuation = Box<dyn FnOnce(&mut Connection) + Send>;
 
 /// An operation that later frames wait for.
@@ -55,34 +56,33 @@ pub(crate) struct Connection {
     pub(crate) live: Option<Box<Live>>,
     /// Set by the login; keeps the session revocable and its login token resumable.
     pub(crate) grant: Option<Grant>,
-    /// One after the other: an outcome may begin one while another is under way.
+    /// Run in order. A message's outcome may queue one while another is running.
     operations: VecDeque<Queued>,
-    /// Frames read so far; an error names the frame by it.
+    /// Frames read so far. Errors identify a frame by this number.
     pub(crate) frame_number: u64,
     opened: Moment,
     armed: Option<Moment>,
     unflushed: bool,
     close_by: Option<Moment>,
-    /// Set where the login came at a bad time.
+    /// Set if the client was rejected temporarily.
     turned_away: Option<Box<TurnedAway>>,
     probe: Probe,
     /// The handshake came from Tomcat's WebSocket client, which atim uses.
     pub(crate) is_tomcat: bool,
-    /// Where the client is, as its socket says.
+    /// The client's address.
     pub(crate) address: IpAddr,
-    /// Its place among all connections, given back with it.
+    /// The connection permit, released on drop.
     _place: Place,
-    /// Its place among those that have not logged in.
+    /// The permit for an unauthenticated connection, until login.
     unauthenticated: Option<Box<StrangerPlace>>,
-    /// What flows over the socket.
     flow: Arc<Flow>,
-    /// A big-data frame of which only the beginning has come.
+    /// A big-data frame whose remaining messages have not arrived yet.
     begun: Option<Box<Begun>>,
-    /// What waits for a client that does not read, where it is much.
+    /// Memory accounting for output that the client has not read.
     unread: Unread,
-    /// A frame that is not whole and large enough to be watched.
+    /// An incomplete frame that is large enough to be tracked.
     arriving: Option<Box<Arriving>>,
-    /// A request that is being answered.
+    /// Memory accounting for the current request.
     asking: Asking,
     /// The streamed messages that this client writes.
     writers: Option<Box<commands::Writers>>,
@@ -90,16 +90,16 @@ pub(crate) struct Connection {
     mailboxes: Option<Box<MailboxUse>>,
 }
 
-/// A client that shall come back later.
+/// A temporary rejection, after which the client should reconnect.
 struct TurnedAway {
     closes_at: Moment,
     why: String,
 }
 
-/// An operation in its turn.
+/// A queued operation.
 struct Queued {
     work: Operation,
-    /// It does not begin before the client has read most of what it was sent.
+    /// It does not start until the client has read most of its pending output.
     waits_for_reader: bool,
 }
 
@@ -112,18 +112,18 @@ enum Wake {
     /// Mailboxes have queued frames.
     Queued,
     Unreadable(CloseReason),
-    /// A stranger has sent more than a login takes.
+    /// An unauthenticated client has exceeded the size limit for logins.
     Exhausted,
-    /// What waits for this client takes memory that others need.
+    /// The client's unread output takes memory that other connections need.
     TooSlow,
-    /// The place of this stranger, or the memory of its half frame, is another's.
+    /// The connection is evicted, to free its unauthenticated permit or the memory of its incomplete frame.
     Yields,
     Gone,
-    /// The client has closed. With `returning`, the close code says that it will log in again.
+    /// The client has closed. `returning` is set if the close code means that it will log in again.
     Closed {
         returning: bool,
     },
-    /// The client has closed, since a frame was larger than it takes.
+    /// The client has closed because it received a frame that was too large for it.
     SentTooLarge,
 }
 
@@ -160,7 +160,8 @@ impl Connection {
         }
     }
 
-    /// Runs until the connection ends. Boxes, since a future keeps room for what it was given beside what it makes of it.
+    /// Runs until the connection ends. The arguments are boxed, because a future stores both its arguments and the
+    /// locals that they are moved into.
     pub(crate) async fn run(mut self: Box<Self>, mut socket: Box<Socket>) {
         self.arm();
         loop {
@@ -176,7 +177,7 @@ impl Connection {
                 Wake::TooSlow => self.out.close(CloseReason::TooSlow),
                 Wake::Gone => break,
                 Wake::Closed { returning } => {
-                    // As any frame of a client does, it confirms the answers before it.
+                    // Like any client frame, it confirms the responses before it.
                     if self.out.held_bytes() == 0 && !self.unflushed {
                         commands::seen(&mut self);
                     }
@@ -207,13 +208,13 @@ impl Connection {
         }
     }
 
-    /// Somebody has logged in here.
+    /// Marks the connection as authenticated.
     pub(crate) fn logged_in(&mut self) {
         self.unauthenticated = None;
         self.flow.lift();
     }
 
-    /// From now on it counts against the limits of mailboxes, and is not evicted for a login.
+    /// Makes the connection count against the mailbox limits instead, so that it is not evicted as unauthenticated.
     fn use_mailboxes(&mut self, mailboxes: MailboxUse) {
         self.unauthenticated = None;
         let frame_bytes_max = self.edge.runtime.config.limits.frame_bytes_max as usize;
@@ -222,7 +223,7 @@ impl Connection {
         self.mailboxes = Some(Box::new(mailboxes));
     }
 
-    /// Encoding of answers: as the login chose, before it as the frame at hand.
+    /// Returns the encoding for responses: the login's, or that of the current frame before login.
     pub(crate) fn encoding(&self, frame: Encoding) -> Encoding {
         self.live.as_ref().map_or(frame, |live| live.encoding)
     }
@@ -282,7 +283,7 @@ impl Connection {
         self.poll_read(socket, context)
     }
 
-    /// Makes sure that the wheel wakes this task at its next deadline.
+    /// Arms the timer wheel for this connection's next deadline.
     fn arm(&mut self) {
         let now = clock::now();
         let deadline = match (&self.live, &self.turned_away) {
@@ -296,7 +297,7 @@ impl Connection {
         let standstill = self.arriving.as_ref().and_then(|arriving| arriving.deadline());
         let earlier = earliest(earliest(self.close_by, standstill), self.probe.deadline());
         let deadline = earliest(earlier, Some(deadline)).unwrap_or(deadline);
-        // Never in the past: a deadline that nothing can be done about must not make the task spin.
+        // Always in the future, so that an overdue deadline cannot make the task spin.
         let deadline = deadline.max(now.plus_ms(1));
         if self.armed.is_none_or(|armed| deadline < armed || armed <= now) {
             self.edge.wheel.arm(deadline, &self.mailbox);

@@ -59,10 +59,10 @@ impl Edge {
     }
 }
 
-/// What sessions keep to.
+/// Returns the settings of the delivery state machine.
 fn session_config(config: &NodeConfig) -> session::Config {
     let sessions = &config.sessions;
-    // So many may be answered before the session knows where it begins.
+    // This many messages may get their outcome before the session has loaded its cursors.
     let max_owed_echoes = config.limits.submissions_per_session_max as usize;
     session::Config {
         max_owed_echoes,

@@ -1,5 +1,5 @@
-//! The routes of the client port: the WebSocket on `/tim` and `/`, register and token on `/tim2`, the list of
-//! data centres on `/route`, attachments, a page for people, and the chat page.
+//! The routes of the client port: the WebSocket on `/tim` and `/`, registration and tokens on `/tim2`, the list of data
+//! centres on `/route`, attachments, a landing page, and the chat page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
@@ -23,16 +23,15 @@ use tower_http::cors::{Any, CorsLayer};
 
 /// Initial read buffer of one WebSocket, which every idle client has. It does not determine the size of reads from the socket.
 const READ_BUFFER_BYTES: usize = 128;
-/// Frames smaller than this are gathered before they are written.
+/// Smaller frames are buffered before they are written.
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
-/// What more clients than that are told.
+/// The error at the connection limit.
 const FULL: &str = "this node has reached its connection limit (limits.connections_max)";
 
-/// How long the body of a request may take.
+/// Timeout for reading a request body.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
-/// The routes.
 pub fn router(edge: Arc<Edge>) -> Router {
     let routes = Router::new()
         .route("/tim", get(upgrade_only))
@@ -52,8 +51,8 @@ pub fn router(edge: Arc<Edge>) -> Router {
     routes.with_state(edge)
 }
 
-/// Pages of any origin register and ask for tokens, as they may connect: nothing is taken from cookies, so nobody's browser says
-/// more than its page knows.
+/// Allows pages of any origin to register and request tokens, just as they may connect. Cookies are not used, so a
+/// browser adds no credential that the page lacks.
 fn pages_of_others() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(Any)
@@ -83,7 +82,7 @@ async fn upgrade_or_page(
     upgrade: Option<Upgrade>,
 ) -> Response {
     match upgrade {
-        // A client that forgets the path is served all the same.
+        // Also serve a client that omits the path.
         Some(upgrade) => websocket(edge, &arrival, upgrade),
         None => pages::client(&edge, "/").into_response(),
     }
@@ -95,7 +94,7 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     if is_full {
         edge.runtime.metrics.limit_reached("limits.connections_max");
     }
-    // timgo never comes back after an upgrade that was refused. After a close it does.
+    // timgo never reconnects after a refused upgrade, but does after a close.
     let Some(place) = place.or_else(|| edge.admission.turned_away()) else {
         let told = format!(
             "{}\n",
@@ -104,7 +103,7 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
         return (StatusCode::SERVICE_UNAVAILABLE, told).into_response();
     };
     let frame_bytes_max = edge.runtime.config.limits.frame_bytes_max as usize;
-    // Below the WebSocket: there the limit can be lifted when somebody logs in.
+    // Enforced below the WebSocket library, where the limit can be lifted at login.
     let login_bytes_max = edge.runtime.config.limits.login_frame_bytes_max as usize;
     arrival.flow.begin_frames(frame_bytes_max, login_bytes_max);
     let mut connection = Box::new(Connection::new(edge, arrival, place));
@@ -120,15 +119,16 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     let (granted, socket) = upgrade.accept(config);
     tokio::spawn(async move {
         if let Some(socket) = socket.await {
-            // A task of its own: this one is several times as large, and ends here.
-            // Tasks grow in steps of 128 bytes, and only a boxed future fits the smallest.
+            // Spawn a new task, because this one is several times larger and can end here. Tasks grow in steps of 128
+            // bytes, and only a boxed future fits the smallest.
             tokio::spawn(Box::pin(connection.run(Box::new(socket))));
         }
     });
     granted
 }
 
-/// `/tim2`: one frame in the body, one ack back. Whatever cannot be answered is an empty 200, as with the reference.
+/// `/tim2`: one frame in the body, and one ack in the response. Any other request gets an empty 200, as in upstream
+/// tim.
 async fn request(
     State(edge): State<Arc<Edge>>,
     Extension(arrival): Extension<Arrival>,

@@ -1,7 +1,7 @@
-//! Frames on their way to one client: bounded, so that a client that does not read costs bounded memory.
+//! The outgoing frames of one client. The queue is bounded, so that a client that does not read costs limited memory.
 //!
-//! Frames that are stored nowhere wait apart ([`Unstored`]) and go out when nothing else waits. So a stream or a file that is too
-//! fast for its receiver does not end the connection, and messages pass it.
+//! Transient frames have a separate queue ([`Unstored`]) and are sent when nothing else is pending. A stream or file
+//! that is too fast for its receiver therefore does not close the connection, and messages overtake it.
 
 use crate::unstored::{Lane, Unstored};
 use bytes::Bytes;
@@ -9,26 +9,26 @@ use std::collections::VecDeque;
 use tim_node_runtime::session::CloseReason;
 use tim_wire::ServerFrame;
 
-/// What waits to be written, and whether the connection shall end after it.
+/// The frames to write, and whether the connection closes afterwards.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     frames: VecDeque<Bytes>,
     waiting_bytes: usize,
-    /// Length of the largest frame since nothing waited.
+    /// Length of the largest frame since the queue was last empty.
     largest_bytes: usize,
     limit_bytes: usize,
-    /// The first frame to be confirmed that was taken and has not all gone out.
+    /// The sync ID of the first frame that needs confirmation and was dequeued but not yet flushed.
     in_hand: Option<u32>,
-    /// Bytes that were taken and have not all gone out.
+    /// Bytes that were dequeued but not yet flushed.
     in_hand_bytes: usize,
-    /// Boxed: few clients have any. Never empty.
+    /// Boxed, because few clients have any. Never empty.
     unstored: Option<Box<Unstored>>,
     unstored_limit_bytes: usize,
     closing: Option<CloseReason>,
 }
 
 impl Outbox {
-    /// So many bytes may wait beside the largest frame, which may have any size.
+    /// The limit excludes the largest frame, which may have any size.
     pub(crate) fn new(limit_bytes: usize, unstored_limit_bytes: usize) -> Self {
         Self {
             frames: VecDeque::new(),
@@ -43,7 +43,8 @@ impl Outbox {
         }
     }
 
-    /// Adds a frame. Beyond the limit the connection is closed: nothing stored is lost by that, it is delivered again.
+    /// Queues a frame. Exceeding the limit closes the connection, which loses no stored message because it is
+    /// redelivered.
     pub(crate) fn push(&mut self, frame: Bytes) {
         self.waiting_bytes += frame.len();
         self.largest_bytes = self.largest_bytes.max(frame.len());
@@ -53,13 +54,13 @@ impl Outbox {
         }
     }
 
-    /// Adds a frame of a live stream; how many were dropped for it.
+    /// Queues a frame of a live stream. Returns the number of frames dropped to make room.
     pub(crate) fn push_stream(&mut self, frame: Bytes) -> u64 {
         self.push_unstored(Lane::Stream, frame)
     }
 
-    /// Adds a frame for the account that is not stored; how many were dropped for it. While the client keeps up it has its place
-    /// among the messages.
+    /// Queues a transient frame for the account, in order with messages while the client keeps up. Returns the number
+    /// of frames dropped to make room.
     pub(crate) fn push_relayed(&mut self, frame: Bytes) -> u64 {
         if self.is_behind() || self.unstored.as_deref().is_some_and(Unstored::has_relayed) {
             return self.push_unstored(Lane::Relayed, frame);
@@ -79,7 +80,7 @@ impl Outbox {
         frame
     }
 
-    /// Takes the next frame; one that waits apart when there is no other.
+    /// Dequeues the next frame. Transient frames come last.
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
         let Some(frame) = self.frames.pop_front() else {
             let frame = self.pop_unstored()?;
@@ -97,55 +98,55 @@ impl Outbox {
         Some(frame)
     }
 
-    /// Everything that was taken has gone out.
+    /// Records that all dequeued frames have been flushed.
     pub(crate) fn flushed(&mut self) {
         self.in_hand = None;
         self.in_hand_bytes = 0;
     }
 
-    /// The sync id of the first frame to be confirmed that has not gone out.
+    /// Returns the sync ID of the first unflushed frame that needs confirmation.
     pub(crate) fn first_unwritten(&self) -> Option<u32> {
         self.in_hand.or_else(|| self.frames.iter().find_map(sync_id))
     }
 
-    /// Drops the frames that wait apart; how many there were.
+    /// Drops the queue of transient frames, and returns their number.
     pub(crate) fn drop_unstored(&mut self) -> u64 {
         self.unstored.take().map_or(0, |unstored| unstored.count() as u64)
     }
 
-    /// Bytes that the client has not taken, but for those that wait apart.
+    /// Returns the unflushed bytes, excluding the queue of transient frames.
     pub(crate) fn held_bytes(&self) -> usize {
         self.waiting_bytes + self.in_hand_bytes
     }
 
-    /// Bytes that wait apart.
+    /// Returns the bytes in the queue of transient frames.
     pub(crate) fn unstored_bytes(&self) -> usize {
         self.unstored.as_deref().map_or(0, Unstored::bytes)
     }
 
-    /// Whether the client is so far behind that whatever can wait has to.
+    /// Returns whether the client is so far behind that deferrable output must wait.
     pub(crate) fn is_behind(&self) -> bool {
         self.waiting_bytes > self.limit_bytes / 2
     }
 
-    /// The connection shall end; the first reason counts.
+    /// Marks the connection for closing. The first reason wins.
     pub(crate) fn close(&mut self, reason: CloseReason) {
         self.closing.get_or_insert(reason);
     }
 
-    /// Why it shall end, if it shall.
+    /// Returns the close reason, if the connection is closing.
     pub(crate) fn closing(&self) -> Option<CloseReason> {
         self.closing
     }
 
-    /// Length of the next frame, if any waits.
+    /// Returns the length of the next frame, if any.
     pub(crate) fn next_bytes(&self) -> Option<usize> {
         let unstored = || self.unstored.as_ref()?.front();
         self.frames.front().or_else(unstored).map(Bytes::len)
     }
 }
 
-/// What the client confirms a frame by.
+/// Returns the ID with which the client confirms a frame.
 fn sync_id(frame: &Bytes) -> Option<u32> {
     let parsed = ServerFrame::parse(frame.clone()).ok()?;
     parsed.sync_id.map(i32::cast_unsigned)
@@ -158,7 +159,7 @@ mod tests {
     use tim_wire::frame::server_frame;
 
     #[test]
-    fn a_client_that_does_not_read_is_closed_and_one_large_frame_is_no_reason() {
+    fn slow_client_is_closed_but_not_for_one_large_frame() {
         let mut outbox = Outbox::new(10, 10);
         outbox.push(Bytes::from_static(b"a frame larger than the limit"));
         assert_eq!(outbox.closing(), None);
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_not_gone_out_is_known() {
+    fn first_unflushed_frame_is_tracked() {
         let confirmable = |sync_id| server_frame(Command::Message, Some(sync_id), b"text");
         let mut outbox = Outbox::new(1_000, 10);
         outbox.push(server_frame(Command::Ack, None, b"answer"));
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_goes_behind_everything_else() {
+    fn stream_frames_are_sent_last() {
         let mut outbox = Outbox::new(10, 1_000);
         let piece = Bytes::from(vec![0; 400]);
         assert_eq!([(); 3].map(|()| outbox.push_stream(piece.clone())), [0, 0, 1]);
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_that_wait_can_be_dropped_and_nothing_else() {
+    fn only_queued_transient_frames_are_dropped() {
         let mut outbox = Outbox::new(10, 1_000);
         for frame in [&b"one"[..], b"two", b"three"] {
             outbox.push_stream(Bytes::from_static(frame));

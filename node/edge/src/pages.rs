@@ -1,4 +1,4 @@
-//! What a person sees who opens a port of the node in a browser: what it is, and where to go.
+//! Landing pages, which tell a browser user what a port is for and where to go.
 
 use crate::edge::Edge;
 use axum::response::Html;

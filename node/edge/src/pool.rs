@@ -1,5 +1,5 @@
-//! Memory that the connections of a node take from one bound. Where it is too much, what may be lost goes first; then
-//! whoever takes of it for longest yields: slow and malicious clients so are in nobody's way.
+//! A memory limit that the connections of a node share. When it is exceeded, transient frames are dropped first, and
+//! then the oldest holder is evicted, so that slow or malicious clients cannot block others.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tim_node_runtime::listener::Call;
 
-/// What is lost when a share has to go. The least goes first.
+/// The cost of evicting a share. Cheaper shares are evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Loss {
-    /// Frames that nobody was promised.
+    /// Transient frames, which have no delivery guarantee.
     Frames,
-    /// A connection.
+    /// The whole connection.
     Connection,
 }
 
-/// All shares together.
 #[derive(Debug)]
 pub(crate) struct Pool {
     most_bytes: usize,
@@ -27,11 +26,11 @@ pub(crate) struct Pool {
 struct Line {
     next: u64,
     bytes: usize,
-    /// By what is lost with each, then by the number that it got when it began.
+    /// In eviction order: by cost, then by age.
     shares: BTreeMap<(Loss, u64), (usize, Arc<Call>)>,
 }
 
-/// What one connection takes.
+/// One connection's share of a pool.
 #[derive(Debug)]
 pub(super) struct Share {
     pool: Arc<Pool>,
@@ -41,7 +40,6 @@ pub(super) struct Share {
 }
 
 impl Pool {
-    /// For so many bytes.
     pub(crate) fn new(most_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
             most_bytes,
@@ -53,7 +51,7 @@ impl Pool {
         self.most_bytes
     }
 
-    /// A share of nothing yet.
+    /// Returns an empty share.
     pub(super) fn begin(self: &Arc<Self>, loss: Loss) -> Share {
         let call = Arc::new(Call::default());
         let mut line = self.line.lock();
@@ -75,7 +73,7 @@ impl Share {
         self.bytes
     }
 
-    /// It is so many bytes now.
+    /// Sets the share's size, and evicts shares until the pool is within its limit.
     pub(super) fn set(&mut self, bytes: usize) {
         if self.bytes == bytes {
             return;
@@ -96,7 +94,7 @@ impl Share {
         }
     }
 
-    /// Ready when others need the memory.
+    /// Ready once the share is evicted.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         self.call.poll(context)
     }
@@ -121,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_began_first_yields() {
+    fn oldest_share_is_evicted() {
         let pool = Pool::new(100);
         let [mut one, mut two, mut three] = [(); 3].map(|()| pool.begin(Loss::Connection));
         one.set(20);
@@ -130,7 +128,7 @@ mod tests {
         assert!(!has_to_go(&one) && !has_to_go(&two) && !has_to_go(&three));
         three.set(30);
         assert!(has_to_go(&one) && !has_to_go(&two) && !has_to_go(&three));
-        // Nobody counts it any more.
+        // An evicted share is not counted.
         one.set(1_000);
         drop((one, two));
         three.set(100);
@@ -141,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_lost_goes_before_any_connection() {
+    fn transient_frames_are_evicted_before_connections() {
         let pool = Pool::new(100);
         let mut connection = pool.begin(Loss::Connection);
         let mut frames = [(); 2].map(|()| pool.begin(Loss::Frames));

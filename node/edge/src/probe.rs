@@ -1,12 +1,12 @@
-//! Whether a client is still there. It is asked by a ping of WebSocket, which every client answers without knowing it, on
-//! the whole way and not only as far as the next proxy. The ping of tim is answered by nobody.
+//! Checks that a client is alive with a WebSocket ping. Every client library answers it automatically, and it tests the
+//! whole path instead of only the nearest proxy. No client answers the tim protocol's ping.
 
 use tim_core::time::Moment;
 
-/// So much longer a client has whose answer may be on its way, in milliseconds.
+/// Extra time for a client whose response may be delayed.
 const UNREAD_LIMIT_MS: u64 = 10_000;
 
-/// A question under way, or none.
+/// The probe in progress, if any.
 #[derive(Debug, Default)]
 pub(super) struct Probe {
     until: Option<Moment>,
@@ -14,7 +14,7 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// Asks for an answer within a time; whether that is a new question, as one under way that ends earlier goes on.
+    /// Starts a probe with a timeout. Returns false if a running probe ends no later, in which case that one continues.
     pub(super) fn begin(&mut self, now: Moment, answer_limit_ms: u64) -> bool {
         let until = now.plus_ms(answer_limit_ms);
         let is_new = self.until.is_none_or(|earlier| until < earlier);
@@ -25,7 +25,7 @@ impl Probe {
         is_new
     }
 
-    /// Whether the ping has to be written yet.
+    /// Returns whether the ping has yet to be written.
     pub(super) fn is_to_send(&self) -> bool {
         self.until.is_some() && !self.is_sent
     }
@@ -34,29 +34,28 @@ impl Probe {
         self.is_sent = true;
     }
 
-    /// Something has come from the client.
+    /// Ends the probe because the client has sent something.
     pub(super) fn answered(&mut self) {
         self.until = None;
     }
 
-    /// When the time is up.
     pub(super) fn deadline(&self) -> Option<Moment> {
         self.until
     }
 
-    /// Whether the time is up.
+    /// Returns whether the probe has timed out.
     pub(super) fn is_over(&self, now: Moment) -> bool {
         self.until.is_some_and(|until| until <= now)
     }
 
-    /// The question was behind what a slow line has only now taken.
+    /// Extends a running probe whose ping was queued behind output that a slow connection has only just accepted.
     pub(super) fn waited_for_line(&mut self, now: Moment) {
         if self.until.is_some() {
             self.go_on(now);
         }
     }
 
-    /// The answer may be waiting, or the question: there is more time.
+    /// Extends the deadline, because the ping or its response may still be queued.
     pub(super) fn go_on(&mut self, now: Moment) {
         self.until = Some(now.plus_ms(UNREAD_LIMIT_MS));
     }
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_says_nothing_in_time_is_gone_unless_it_has_more_time() {
+    fn probe_times_out_unless_it_is_extended() {
         let mut probe = Probe::default();
         assert!(!probe.is_over(Moment(99_000)), "nobody has asked");
         probe.begin(Moment(0), 10_000);

@@ -1,5 +1,5 @@
-//! Whether a client has what it does not confirm itself. A ping of WebSocket goes out behind it: clients answer that
-//! without knowing it, once they have read what was before.
+//! Receipts for frames that a client does not confirm itself. A WebSocket ping follows them, which client libraries
+//! answer automatically once they have read the preceding frames.
 
 use crate::outbox::Outbox;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,12 +7,12 @@ use tim_core::session::Event;
 use tim_node_runtime::session::Input;
 use tokio_tungstenite::tungstenite::Message;
 
-/// First byte of such a ping while it waits among the frames, before the sync id: that of a frame to be confirmed, of
-/// command 0, which there is not.
+/// Marks such a ping in the outbox, followed by the sync ID. It is the first byte of a confirmed frame with command 0,
+/// which does not exist.
 const PING: u8 = 0x80;
 
 impl Outbox {
-    /// Asks for a receipt for everything before, under a sync id.
+    /// Requests a receipt for all earlier frames, under `sync_id`.
     pub(crate) fn ask_receipt(&mut self, sync_id: u32) {
         let mut ping = BytesMut::with_capacity(5);
         ping.put_u8(PING);
@@ -21,7 +21,7 @@ impl Outbox {
     }
 }
 
-/// What waited in an outbox, as the socket takes it.
+/// Converts an outbox entry into a WebSocket message.
 pub(super) fn message(frame: Bytes) -> Message {
     match frame.first() {
         Some(&PING) => Message::Ping(frame.slice(1..)),
@@ -29,7 +29,7 @@ pub(super) fn message(frame: Bytes) -> Message {
     }
 }
 
-/// What a pong tells the session; nothing if it answers another ping.
+/// Converts a pong into the session's input. Returns `None` if it answers another kind of ping.
 pub(super) fn given(pong: &Bytes) -> Option<Input> {
     let sync_id = <[u8; 4]>::try_from(&pong[..]).ok()?;
     let confirmed = Event::Confirmed(u32::from_be_bytes(sync_id));
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_receipt_is_asked_for_behind_a_frame_and_told_from_other_pongs() {
+    fn receipt_ping_follows_its_frame_and_other_pongs_are_ignored() {
         let mut outbox = Outbox::new(100, 100);
         outbox.push(Bytes::from_static(b"\x5amessage"));
         outbox.ask_receipt(7);

@@ -7,7 +7,7 @@ use tim_node_service::{Error, Limit, tim};
 use tim_wire::extension::{TimResponse, response_frame};
 use tim_wire::{Encoding, ErrorCode, TimAck};
 
-/// What a refused operation was about: a room, and an account.
+/// The room and account that a rejected operation concerned.
 #[derive(Debug, Clone)]
 struct About {
     room: Option<String>,
@@ -17,18 +17,18 @@ struct About {
 /// Why an operation is refused.
 #[derive(Debug, Clone)]
 pub(crate) struct Refusal {
-    /// What clients know.
+    /// The wire error code.
     pub(crate) code: ErrorCode,
-    /// What telemetry counts it under.
+    /// The `error.type` in telemetry.
     pub(crate) error_type: &'static str,
     /// The rule of the conversation, if that is the cause.
     pub(crate) rule: Option<conversation::Refusal>,
     info: String,
-    /// The operation within the command, where the answer names it.
+    /// The operation within the command, if the response includes it.
     t: Option<i64>,
-    /// What it was about, where the answer names it. Apart, as it is rare.
+    /// The room and account, if the response includes them. Boxed, because that is rare.
     about: Option<Box<About>>,
-    /// The id that the client gave its message, by which it knows which one is meant.
+    /// The client's ID of the rejected message.
     message_id: Option<i64>,
 }
 
@@ -72,13 +72,13 @@ impl Refusal {
         Self::of(code, &protocol::INVALID_FIELD, &detail)
     }
 
-    /// The same under another code of the wire.
+    /// Replaces the wire error code.
     pub(crate) fn with_code(mut self, code: ErrorCode) -> Self {
         self.code = code;
         self
     }
 
-    /// A command, or a kind of it, is not offered.
+    /// A command, or a variant of it, is not supported.
     pub(crate) fn not_supported(number: u8) -> Self {
         Self::of(
             ErrorCode::Parameters,
@@ -87,7 +87,7 @@ impl Refusal {
         )
     }
 
-    /// An operation within a command is not offered.
+    /// An operation within a command is not supported.
     pub(crate) fn operation_not_supported(detail: &str) -> Self {
         Self::of(ErrorCode::Parameters, &protocol::NOT_SUPPORTED, detail)
     }
@@ -97,13 +97,13 @@ impl Refusal {
         Error::overloaded(detail).into()
     }
 
-    /// A command is switched off in this cluster.
+    /// A command is disabled in this cluster.
     pub(crate) fn switched_off(number: u8) -> Self {
         let detail = format!("command {number} is disabled (sessions.commands_off)");
         Self::of(ErrorCode::Interface, &protocol::SWITCHED_OFF, &detail)
     }
 
-    /// A frame is larger than it may be; which command it was is not known.
+    /// A frame exceeds the size limit, so its command is unknown.
     pub(crate) fn frame_too_large(limit: &Limit) -> Self {
         let detail = format!("{} is {}", limit.key, limit.value);
         Self::of(ErrorCode::Parameters, &protocol::FRAME_TOO_LARGE, &detail)
@@ -119,12 +119,12 @@ impl Refusal {
         }
     }
 
-    /// Whether the same may be allowed in a moment, without anybody doing anything.
+    /// Returns whether the error is transient, so that a retry may succeed.
     pub(crate) fn passes(&self) -> bool {
         self.code.is_temporary()
     }
 
-    /// In one line: the code of the wire, and what is wrong.
+    /// Returns the wire code and the description on one line.
     pub(crate) fn text(&self) -> String {
         format!("{} {}", self.code.number(), self.info)
     }
@@ -135,19 +135,19 @@ impl Refusal {
         self
     }
 
-    /// Names what the operation was about: a room, and the account that it concerned.
+    /// Adds the room and account that the operation concerned.
     pub(crate) fn about(mut self, room: Option<String>, account: Option<String>) -> Self {
         self.about = Some(Box::new(About { room, account }));
         self
     }
 
-    /// Names the message that is refused, by the id its client gave it.
+    /// Adds the client's ID of the rejected message.
     pub(crate) fn of_message(mut self, id: Option<i64>) -> Self {
         self.message_id = id;
         self
     }
 
-    /// The answer, as clients get it.
+    /// Converts the error into an ack.
     pub(crate) fn ack(self, tim_type: i8) -> TimAck {
         let (n, n2) = self
             .about

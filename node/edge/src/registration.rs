@@ -1,4 +1,4 @@
-//! What is asked by a single request, without a session: registrations and login tokens.
+//! Requests that need no session: registration and login tokens.
 
 use crate::edge::Edge;
 use crate::refusal::Refusal;
@@ -8,7 +8,7 @@ use tim_node_service::Error;
 use tim_node_service::accounts::{Accounts, Asker};
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
-/// Answers `/tim2`: register and token; everything else is empty, as with the reference.
+/// Handles `/tim2`. Commands other than register and token get an empty response, as in upstream tim.
 pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Bytes {
     let Ok(frame) = ClientFrame::parse(body) else {
         return Bytes::new();
@@ -53,7 +53,7 @@ async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimA
         ..Tid::of(verified.account.as_str())
     };
     let (token, _) = Box::pin(accounts.make_token(&verified, owner)).await?;
-    // Both forms: clients of either generation find theirs.
+    // Set both forms, one for each generation of clients.
     Ok(TimAck {
         t: Some(token.number()),
         n: Some(token.text()),
@@ -61,7 +61,7 @@ async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimA
     })
 }
 
-/// The leading byte never says JSON; the encoding is the request's.
+/// The encoding is the request's, but the leading byte never has the JSON flag.
 fn encode(ack: &TimAck, encoding: Encoding) -> Bytes {
     tim_wire::frame::server_frame(Command::Ack, None, &ack.encode_payload(encoding))
 }

@@ -1,17 +1,18 @@
-//! Clients that take no large frames, and have shown it only by closing their connection over one.
+//! Clients whose small frame limit showed only when they closed their connection over a large frame.
 //!
 //! atim is normally recognised by its handshake or by the padding of its login (see `Live::learn`). Both can fail
-//! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a request identifies it.
+//! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a
+//! request identifies it.
 
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::expiring::ExpiringCache;
 
-/// So many are remembered, and so long: clients come back within seconds.
+/// Capacity and time to live of the cache. Clients reconnect within seconds.
 const REMEMBERED_MAX: u64 = 10_000;
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
-/// Accounts and classes of devices whose clients have closed over a large frame.
+/// The accounts and device classes whose clients have closed over a large frame.
 #[derive(Debug)]
 pub(crate) struct SmallReaders(ExpiringCache<(AccountId, DeviceClass), ()>);
 

@@ -1,24 +1,24 @@
-//! What a client has not read, among what the node holds for all of them. Where that is too much, frames that are
-//! stored nowhere are dropped first, whosever they are; a connection ends only where that is not enough.
+//! Counts a client's unread output against the node's pool. When the pool is full, the transient frames of all clients
+//! are dropped first. A connection is closed only if that is not enough.
 
 use crate::outbox::Outbox;
 use crate::pool::{Loss, Pool, Share};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-/// What waits up to this size counts for nothing beside the connection itself.
+/// Output up to this size is not counted, because it costs no more than the connection.
 const UNCOUNTED_BYTES: usize = 4 << 10;
 
-/// The shares of one client. Who has read everything has none.
+/// A client's shares of the pool. It has none once it has read everything.
 #[derive(Debug, Default)]
 pub(super) struct Unread {
-    /// Live streams, and what else waits and is stored nowhere.
+    /// Queued live streams and other transient frames.
     unstored: Option<Box<Share>>,
-    /// Everything else, and what is being written whatever it is: half a frame cannot be taken back.
+    /// All other output, including any frame that is being written, because half a frame cannot be dropped.
     rest: Option<Box<Share>>,
 }
 
-/// Counts bytes of one kind, if they are worth it.
+/// Updates one share, or releases it if `bytes` is too small to count.
 fn count(share: &mut Option<Box<Share>>, bytes: usize, pool: &Arc<Pool>, loss: Loss) {
     if bytes <= UNCOUNTED_BYTES {
         *share = None;
@@ -29,7 +29,7 @@ fn count(share: &mut Option<Box<Share>>, bytes: usize, pool: &Arc<Pool>, loss: L
 }
 
 impl Unread {
-    /// Counts what an outbox holds; ready when others need the memory, with what has to go.
+    /// Counts an outbox's contents. Ready once a share is evicted, with what must be given up.
     pub(super) fn poll_count(&mut self, out: &Outbox, pool: &Arc<Pool>, context: &Context<'_>) -> Poll<Loss> {
         count(&mut self.unstored, out.unstored_bytes(), pool, Loss::Frames);
         count(&mut self.rest, out.held_bytes(), pool, Loss::Connection);
@@ -43,7 +43,7 @@ impl Unread {
         Poll::Pending
     }
 
-    /// Ready when others need any of what was counted last.
+    /// Ready once either share is evicted.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         let mut shares = [&self.unstored, &self.rest].into_iter().flatten();
         match shares.any(|share| share.poll_yields(context).is_ready()) {
@@ -61,7 +61,7 @@ mod tests {
 
     const KIB: usize = 1 << 10;
 
-    /// An outbox in which frames of live streams wait.
+    /// Returns an outbox with queued stream frames of these sizes.
     fn streamed(sizes: &[usize]) -> Outbox {
         let mut out = Outbox::new(100 * KIB, 100 * KIB);
         for size in sizes {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_that_wait_go_first_and_connections_where_that_is_not_enough() {
+    fn queued_streams_are_dropped_before_connections_close() {
         let pool = Pool::new(100 * KIB);
         let context = Context::from_waker(Waker::noop());
         let (mut old, mut new) = (Unread::default(), Unread::default());
@@ -79,7 +79,7 @@ mod tests {
         lagging.push(Bytes::from(vec![0; 40 * KIB]));
         assert!(old.poll_count(&lagging, &pool, &context).is_pending());
 
-        // One is being written, one waits.
+        // One frame is being written, and one is queued.
         let mut viewer = streamed(&[50 * KIB, 30 * KIB]);
         assert_eq!(viewer.pop().map(|frame| frame.len()), Some(50 * KIB));
         assert_eq!(
@@ -90,7 +90,7 @@ mod tests {
         assert!(new.poll_count(&viewer, &pool, &context).is_pending());
         assert!(old.poll_count(&lagging, &pool, &context).is_pending());
 
-        // Nothing is left that could be dropped: who has been behind for longest goes.
+        // Nothing is left to drop, so the client that has been behind longest is evicted.
         lagging.push(Bytes::from(vec![0; 20 * KIB]));
         assert_eq!(
             old.poll_count(&lagging, &pool, &context),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_takes_nothing() {
+    fn client_that_reads_holds_no_share() {
         let pool = Pool::new(100 * KIB);
         let context = Context::from_waker(Waker::noop());
         let mut unread = Unread::default();

@@ -1,24 +1,24 @@
-//! Frames that are stored nowhere and wait for a slow line. When they are too many the oldest are dropped.
+//! Transient frames that are queued for a slow connection. At the limit, the oldest are dropped.
 //!
-//! A live stream can be too fast for as long as it lasts. So what somebody sends to the account itself, a file or the end of a
-//! call, has a lane of its own: it goes out before any stream, and is dropped only when nothing of one is left.
+//! A live stream can be too fast for its whole duration. Frames for the account itself, such as a file or the end of a
+//! call, therefore have their own lane. They are sent before any stream, and dropped only when no stream frame is left.
 
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// What a frame counts for at least: about what its allocation and its place in a lane take.
+/// Minimum accounted size of a frame: roughly its allocation and its queue slot.
 const FRAME_BYTES_MIN: usize = 128;
 
-/// Where a frame waits; each lane keeps its order.
+/// A frame's queue. Each lane keeps its order.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Lane {
     /// Big data, presence, and messages of odType 5.
     Relayed,
-    /// What is pushed into virtual rooms.
+    /// Frames of virtual rooms.
     Stream,
 }
 
-/// What waits for one client.
+/// The transient frames of one client.
 #[derive(Debug, Default)]
 pub(super) struct Unstored {
     relayed: VecDeque<Bytes>,
@@ -31,7 +31,7 @@ fn counted_bytes(frame: &Bytes) -> usize {
 }
 
 impl Unstored {
-    /// Adds a frame; how many were dropped to keep to the limit. One that waits alone may have any size.
+    /// Queues a frame, and returns the number dropped to stay within the limit. A single frame may have any size.
     pub(super) fn push(&mut self, lane: Lane, frame: Bytes, limit_bytes: usize) -> u64 {
         self.bytes += counted_bytes(&frame);
         match lane {
@@ -49,12 +49,11 @@ impl Unstored {
         dropped
     }
 
-    /// The frame that goes out next.
+    /// Returns the next frame to send.
     pub(super) fn front(&self) -> Option<&Bytes> {
         self.relayed.front().or_else(|| self.streams.front())
     }
 
-    /// Takes it.
     pub(super) fn pop(&mut self) -> Option<Bytes> {
         let frame = self.relayed.pop_front().or_else(|| self.streams.pop_front())?;
         self.bytes -= counted_bytes(&frame);
@@ -78,7 +77,7 @@ impl Unstored {
 mod tests {
     use super::*;
 
-    /// What is left of frames of one byte where three may wait, in the order in which it goes out.
+    /// Pushes one-byte frames into a queue for three, and returns the remaining ones in sending order.
     fn left_of(pushed: &[(Lane, u8)]) -> Vec<u8> {
         let mut unstored = Unstored::default();
         let mut dropped = 0;
@@ -98,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_dropped_however_small_they_are() {
+    fn oldest_frames_are_dropped_even_if_tiny() {
         for lane in [Lane::Relayed, Lane::Stream] {
             assert_eq!(left_of(&[1, 2, 3, 4, 5].map(|byte| (lane, byte))), [3, 4, 5]);
         }
     }
 
     #[test]
-    fn a_stream_neither_delays_nor_displaces_what_is_for_the_account() {
+    fn stream_neither_delays_nor_displaces_account_frames() {
         use Lane::{Relayed, Stream};
         let pushed = [(Relayed, 1), (Stream, 2), (Stream, 3), (Stream, 4), (Relayed, 5)];
         assert_eq!(left_of(&pushed), [1, 5, 4]);

@@ -1,7 +1,7 @@
-//! Makes a WebSocket of a request, on the very socket that it came by.
+//! Upgrades a request to a WebSocket on the bare socket.
 //!
-//! A connection lives for days, so it holds its socket itself. What HTTP leaves around a socket (a place for bytes that were
-//! read too far, a type that nobody knows) would cost every idle client memory and every frame a detour.
+//! A connection lives for days, so it owns its socket directly. The HTTP library's wrapper (a read-ahead buffer and a
+//! trait object) would cost every idle client memory and every frame an indirection.
 
 use crate::connection::Socket;
 use axum::body::Body;
@@ -16,7 +16,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-/// A request that asks for a WebSocket as RFC 6455 has it (section 4.2.1), and the answer that grants it.
+/// A valid WebSocket handshake (RFC 6455, section 4.2.1), and the response that accepts it.
 pub(super) struct Upgrade {
     granted: Response<Body>,
     on_upgrade: OnUpgrade,
@@ -35,7 +35,8 @@ fn is_tomcat(headers: &HeaderMap) -> bool {
 }
 
 impl Upgrade {
-    /// What to answer, and the socket once that has gone out; nothing comes of it where the client has gone.
+    /// Returns the response, and a future that gives the socket once the response is sent, unless the client has
+    /// disconnected.
     pub(super) fn accept(
         self,
         config: WebSocketConfig,
@@ -55,7 +56,7 @@ impl Upgrade {
     }
 }
 
-/// Nothing where the request asks for no WebSocket, or not in a way that can be granted.
+/// Extracts `None` unless the request is a valid WebSocket handshake.
 impl<S: Sync> OptionalFromRequestParts<S> for Upgrade {
     type Rejection = Infallible;
 

@@ -1,5 +1,5 @@
-//! One timer for all sessions: whoever has a deadline is woken by a single ticking task, so that an idle session costs
-//! one list entry instead of a timer of its own.
+//! A timer wheel for all sessions. One ticking task wakes those whose deadline has passed, so an idle session costs a
+//! list entry instead of its own timer.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -9,10 +9,10 @@ use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Mailbox;
 
-/// How often the wheel looks; deadlines are kept to this precision, never early.
+/// The wheel's resolution. Timers may fire this much late, but never early.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 
-/// Those who wait, by tick.
+/// The waiting mailboxes, by tick.
 #[derive(Debug, Default)]
 pub(crate) struct Wheel {
     slots: Mutex<BTreeMap<u64, Vec<Weak<Mailbox>>>>,
@@ -24,7 +24,7 @@ fn tick_of(moment: Moment) -> u64 {
 }
 
 impl Wheel {
-    /// Wakes the mailbox with a timer at or after the moment. There is no un-arming: being woken for nothing is harmless.
+    /// Wakes the mailbox at or after `at`. Timers cannot be cancelled, because a spurious wakeup is harmless.
     pub(crate) fn arm(&self, at: Moment, mailbox: &Arc<Mailbox>) {
         self.slots
             .lock()
@@ -33,11 +33,11 @@ impl Wheel {
             .push(Arc::downgrade(mailbox));
     }
 
-    /// Wakes all whose time has come; returns how many.
+    /// Wakes all mailboxes that are due, and returns their number.
     pub(crate) fn advance(&self, now: Moment) -> usize {
         let due = {
             let mut slots = self.slots.lock();
-            // Whatever lies in a tick that has begun is due; the tick after stays.
+            // Every tick that has begun is due.
             let later = slots.split_off(&(now.0 / (TICK.as_millis() as u64) + 1));
             std::mem::replace(&mut *slots, later)
         };
@@ -49,7 +49,7 @@ impl Wheel {
         woken
     }
 
-    /// Turns until the process ends.
+    /// Ticks until the process ends.
     pub(crate) async fn turn(self: Arc<Self>) {
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_is_woken_early_and_nobody_twice() {
+    fn timers_fire_once_and_never_early() {
         let wheel = Wheel::default();
         let mailbox = Arc::new(Mailbox::default());
         wheel.arm(Moment(120), &mailbox);

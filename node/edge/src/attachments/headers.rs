@@ -96,7 +96,7 @@ fn file_name_parameters(name: &str) -> String {
     parameters
 }
 
-/// Keeps a browser from running the content, and from using its cache without asking the node again.
+/// Keeps a browser from running the content, and from using its cache without revalidation.
 pub(super) fn protect(mut response: Response) -> Response {
     for (name, value) in [
         ("x-content-type-options", "nosniff"),

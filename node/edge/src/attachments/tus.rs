@@ -21,7 +21,7 @@ pub(super) fn is_used(request: &HeaderMap) -> bool {
     request.contains_key(RESUMABLE)
 }
 
-/// Returns the method that a `POST` stands for.
+/// Returns the method that overrides a `POST`.
 pub(super) fn overriding_method(request: &HeaderMap) -> Option<Method> {
     text(request, "x-http-method-override")?.parse().ok()
 }

@@ -13,16 +13,16 @@ use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
 
 /// How long the last frames and the closing handshake may take.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
-/// How long a client that is turned away waits for the close, on average: client libraries come back a fixed time after it, and
-/// after a failure all together.
+/// Mean delay before a rejected connection is closed. It is jittered because client libraries reconnect a fixed time
+/// after a close, and would all return together after a failure.
 const TURNED_AWAY_MS: u64 = 3_000;
 /// Longest text of a close frame, in bytes (RFC 6455).
 const CLOSE_TEXT_BYTES_MAX: usize = 123;
-/// How long a client that cannot be read has for reading why.
+/// How long a client whose input is unreadable gets to read the close reason.
 const UNREADABLE_LINGER: Duration = Duration::from_millis(500);
 
 impl Connection {
-    /// Ends the connection after a pause, in which nothing more is read, and says why in the close frame.
+    /// Stops reading, and closes the connection after a delay with `why` as the reason.
     pub(crate) fn turn_away(&mut self, mut why: String) {
         why.truncate(why.floor_char_boundary(CLOSE_TEXT_BYTES_MAX));
         let pause_ms = random::jittered_ms(TURNED_AWAY_MS);
@@ -32,7 +32,8 @@ impl Connection {
         }));
     }
 
-    /// A node that leaves still tells the outcomes of what it has taken, for a bounded time.
+    /// Returns whether the connection can close now. A draining node first reports the outcomes of accepted messages,
+    /// within a time limit.
     pub(super) fn may_close(&mut self) -> bool {
         match self.out.closing() {
             None => false,
@@ -56,7 +57,7 @@ impl Connection {
         }
     }
 
-    /// Takes the session out of everything that knows it.
+    /// Unregisters the session everywhere.
     pub(super) fn leave(&mut self) {
         if self.out.closing() == Some(CloseReason::LoggedOut) {
             self.log_out();
@@ -74,27 +75,27 @@ impl Connection {
         self.mailbox.close();
     }
 
-    /// Tells the client why its connection ends, as long as it may take.
+    /// Sends the close reason and ends the connection, within [`CLOSE_LIMIT`].
     pub(super) async fn end(mut self: Box<Self>, mut socket: Box<Socket>, reason: CloseReason) {
         let why = self.turned_away.take().map(|turned_away| turned_away.why);
         let why = why.unwrap_or_else(|| reason.text().to_owned());
         let mut unread = std::mem::take(&mut self.unread);
         if reason == CloseReason::TooSlow && !self.flow.is_sending() {
-            // What waits is dropped, so nobody needs its memory any more.
+            // The queued frames are dropped, so their memory no longer counts.
             unread = Unread::default();
         }
         let closing = Box::pin(close(&mut socket, &mut self.out, (reason, why)));
         if reason == CloseReason::Yields {
-            // What its socket takes now it is told. It has no place any more, so nobody waits for it.
+            // It has lost its permit, so write only what the socket accepts at once.
             let _ = closing.now_or_never();
             return;
         }
         tokio::select! {
             biased;
             _ = closing => {}
-            // Others need the memory of what it has not read.
+            // Other connections need the memory of its unread output.
             () = poll_fn(|context| unread.poll_yields(context)) => {}
-            // A client that does not answer is left behind.
+            // The client does not complete the closing handshake.
             () = tokio::time::sleep(CLOSE_LIMIT) => {}
         }
     }
@@ -106,7 +107,7 @@ async fn close(
     (reason, why): (CloseReason, String),
 ) -> Result<(), Error> {
     while let Some(frame) = out.pop() {
-        // Who does not read would not read this either.
+        // A client that does not read would not read these either.
         if reason != CloseReason::TooSlow {
             socket.feed(receipt::message(frame)).await?;
         }
@@ -120,7 +121,7 @@ async fn close(
         reason,
         CloseReason::TooLarge | CloseReason::LoginTooLarge | CloseReason::Malformed
     ) {
-        // What is still unread would reset the connection, and with it what the client is told.
+        // Closing with unread input resets the connection, which would discard the close reason.
         tokio::time::sleep(UNREADABLE_LINGER).await;
     }
     while let Some(Ok(message)) = socket.next().await {

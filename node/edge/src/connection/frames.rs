@@ -1,4 +1,4 @@
-//! From what the socket gives to frames: one message each, but for big data, which may take several.
+//! Turns WebSocket messages into frames. A frame is one message, except that big data may span several.
 
 use super::{Connection, Wake, commands};
 use crate::arriving::{Arriving, PING_BYTES, STANDSTILL};
@@ -11,20 +11,20 @@ use tim_node_service::Limit;
 use tim_wire::ClientFrame;
 use tim_wire::frame::{BigDataAssembler, BigDataPiece};
 
-/// What an answer names when the command is not known.
+/// The command in an error response if the frame's command is unknown.
 const UNKNOWN_COMMAND: i8 = 0;
-/// The key of the limit before the login.
+/// The configuration key of the frame size limit before login.
 pub(crate) const LOGIN_FRAME_BYTES_MAX: &str = "limits.login_frame_bytes_max";
 
-/// A big-data frame on its way.
+/// A big-data frame that is being assembled.
 pub(super) struct Begun {
     assembler: BigDataAssembler,
-    /// It has been answered already.
+    /// The error has been sent already.
     is_refused: bool,
 }
 
 impl Connection {
-    /// Keeps the beginning of a big-data frame: the messages to come belong to it.
+    /// Starts assembling a big-data frame from the following messages.
     pub(crate) fn begin_big_data(&mut self, assembler: BigDataAssembler) {
         self.begun = Some(Box::new(Begun {
             assembler,
@@ -32,7 +32,7 @@ impl Connection {
         }));
     }
 
-    /// The same for one that was refused: the messages to come are counted and not kept.
+    /// Starts skipping a rejected big-data frame. Its remaining messages are counted and discarded.
     pub(crate) fn pass_over_big_data(&mut self, mut assembler: BigDataAssembler) {
         assembler.pass_over();
         self.begun = Some(Box::new(Begun {
@@ -45,19 +45,19 @@ impl Connection {
         self.flow.framed();
         self.frame_number += 1;
         let Some(mut begun) = self.begun.take() else {
-            // It is not on its way any more; who answers it counts it anew.
+            // The frame is complete. Its handler accounts for its memory from here on.
             self.arriving = None;
             return self.whole_frame(bytes);
         };
         if begun.is_refused && bytes.len() > PING_BYTES {
-            // It goes on, which the memory that it takes does not show.
+            // A skipped frame's memory does not grow, so restart the stall timeout explicitly.
             self.arriving = None;
         }
         match begun.assembler.push(bytes) {
             Ok(Some(_)) if begun.is_refused => {}
             Ok(Some(piece)) => commands::big_data_assembled(self, piece),
             Ok(None) => self.begun = Some(begun),
-            // As with the reference, the message stands for itself; what was begun is lost.
+            // As in upstream tim, the message is parsed as a frame of its own, and the partial frame is lost.
             Err(overshooting) => {
                 if !begun.is_refused {
                     commands::big_data_piece(self, BigDataPiece::TooLong);
@@ -70,12 +70,12 @@ impl Connection {
     fn whole_frame(&mut self, bytes: Bytes) {
         match ClientFrame::parse(bytes.clone()) {
             Ok(frame) => commands::handle(self, &frame, bytes),
-            // An empty message says nothing; the reference passes over it.
+            // Upstream tim also ignores an empty message.
             Err(error) => tracing::debug!(%error, "a frame is passed over"),
         }
     }
 
-    /// The socket has nothing more just now: looks at what has come of a frame that is not whole.
+    /// Accounts for the incomplete frame, if any, once the socket has no more input.
     pub(super) fn poll_unfinished(&mut self, context: &Context<'_>) -> Poll<Wake> {
         if self.flow.is_exhausted() {
             return Poll::Ready(Wake::Exhausted);
@@ -87,7 +87,7 @@ impl Connection {
         let bytes = self.flow.unfinished_bytes() + collected.unwrap_or(0);
         let was_watched = self.arriving.is_some();
         if bytes == 0 && collected.is_none() {
-            // The end of nearly every poll, which needs no clock.
+            // Nearly every poll ends here, without reading the clock.
             self.arriving = None;
             return Poll::Pending;
         }
@@ -103,15 +103,15 @@ impl Connection {
         yields
     }
 
-    /// Nothing is read just now, so nothing can come.
+    /// Suspends the stall timeout while reading is paused.
     pub(super) fn pause_unfinished(&mut self) {
         if let Some(arriving) = &mut self.arriving {
             arriving.pause();
         }
     }
 
-    /// Gives up a frame of which nothing more comes. Messages of a big-data frame may be answered and go on as frames of their
-    /// own; half a message leaves nothing to go on with.
+    /// Abandons a stalled frame. Between the messages of a big-data frame, the client gets an error and can continue.
+    /// Within a message, parsing cannot resume, so the connection closes.
     pub(super) fn give_up_unfinished(&mut self) {
         let deadline = self.arriving.as_ref().and_then(|arriving| arriving.deadline());
         if deadline.is_none_or(|deadline| deadline > clock::now()) {
@@ -128,7 +128,7 @@ impl Connection {
         }
     }
 
-    /// What comes next cannot be found in what the client sends.
+    /// Closes a connection whose next frame boundary cannot be found.
     pub(super) fn unreadable(&mut self, reason: CloseReason) {
         if reason == CloseReason::TooLarge {
             self.too_large(Limit {
@@ -139,7 +139,7 @@ impl Connection {
         self.out.close(reason);
     }
 
-    /// Who has not logged in sends a frame that no login is as large as.
+    /// Closes an unauthenticated connection whose frame exceeds its size limit.
     pub(super) fn exhausted(&mut self) {
         if self.mailboxes.is_some() {
             self.too_large(Limit {

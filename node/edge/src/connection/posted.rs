@@ -1,4 +1,4 @@
-//! What others post to a connection: outcomes, deliveries, questions of other nodes, and the wheel when a time has come.
+//! Handles the inputs that are posted to a connection: outcomes, deliveries, requests from other nodes, and timers.
 
 use super::{Connection, commands};
 use crate::edge::Edge;
@@ -11,7 +11,7 @@ use tim_wire::ClientFrame;
 use tokio::sync::oneshot;
 
 impl Connection {
-    /// Takes what was posted; nothing where a time has come.
+    /// Handles posted inputs. `inputs` is empty if only a timer has fired.
     pub(super) fn inputs(&mut self, inputs: Vec<Input>) {
         let edge = Arc::clone(&self.edge);
         let Some(live) = &mut self.live else {
@@ -61,7 +61,7 @@ impl Connection {
                 if self.probe.begin(clock::now(), answer_limit_ms) {
                     self.flow.forget_progress();
                 }
-                // As the reference does; clients take it for the answer to one of theirs.
+                // As in upstream tim. Clients treat it as the response to one of their own pings.
                 self.out.push(frames::ping());
             }
             other => {
@@ -72,8 +72,9 @@ impl Connection {
         }
     }
 
-    /// Closes when the client has not answered a probe in time. Its answer is not read while the node itself is busy, and comes late
-    /// over a slow line; but one over which nothing more goes out is dead.
+    /// Closes the connection if the client has not responded to a probe in time. The deadline is extended while the
+    /// node is not reading, or while a slow connection still makes progress. A connection whose output has stalled is
+    /// dead.
     fn judge_silence(&mut self) {
         let now = clock::now();
         if !self.probe.is_over(now) {
@@ -93,19 +94,20 @@ impl Connection {
         }
     }
 
-    /// A frame of an administrator in this session's name: behind what is under way, as a frame of its client.
+    /// Handles a frame that an administrator sends as this session. It queues behind running operations, like a client
+    /// frame.
     fn send_as(&mut self, bytes: Bytes, taken: oneshot::Sender<()>) {
         self.wait(std::future::ready(()), move |connection, ()| {
             if let Ok(frame) = ClientFrame::parse(bytes.clone()) {
                 connection.note_send_as();
                 commands::send_as(connection, &frame, &bytes);
             }
-            // The administrator may have given up.
+            // The administrator may have stopped waiting.
             let _ = taken.send(());
         });
     }
 
-    /// The administrator's node knows the connection and not whose it is.
+    /// Logs the session's account, because the administrator's node knows only the connection ID.
     fn note_send_as(&self) {
         if let Some(live) = &self.live {
             let account_hash = tim_core::placement::hash(live.account.as_bytes());

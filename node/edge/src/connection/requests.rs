@@ -38,12 +38,13 @@ impl Connection {
         }
     }
 
-    /// Lets later frames wait until the operation is done. Whoever has not logged in is not cut off meanwhile.
+    /// Queues an operation that later frames wait for. An unauthenticated connection is not evicted meanwhile.
     fn begin(&mut self, operation: Operation) {
         self.queue(operation, false);
     }
 
-    /// The same for one that answers with much: it begins when the client has read most of what it was sent before.
+    /// Like [`Self::begin`], for an operation with a large response. It starts once the client has read most of its
+    /// pending output.
     pub(crate) fn begin_when_read(&mut self, operation: Operation) {
         self.queue(operation, true);
     }
@@ -62,9 +63,9 @@ impl Connection {
         }
     }
 
-    /// The operation at hand is done.
+    /// Completes the current operation.
     pub(super) fn done(&mut self, continuation: Continuation) {
-        // What goes on is counted anew.
+        // The frame is counted again if the continuation queues another operation.
         let frame_bytes = self.live.as_mut().map_or(0, |live| live.pending.end_asking());
         let others = self.operations.len();
         continuation(self);
@@ -77,7 +78,8 @@ impl Connection {
         self.note_busy();
     }
 
-    /// Where a frame of that size waits for an operation it takes memory as long: a message as those that wait for the databases.
+    /// Accounts for the memory of a frame that waits for an operation. A message counts as uncommitted bytes, and a
+    /// query counts against the inbound pool.
     pub(crate) fn note_waiting(&mut self, frame_bytes: usize, is_question: bool) {
         let Some(live) = self.live.as_mut().filter(|_| !self.operations.is_empty()) else {
             return;
@@ -96,7 +98,7 @@ impl Connection {
 }
 
 impl Refusal {
-    /// Answers on a connection.
+    /// Sends this error on a connection.
     pub(crate) fn answer(self, connection: &mut Connection, tim_type: i8) {
         connection.acknowledge(&self.in_frame(connection.frame_number, tim_type).ack(tim_type));
     }

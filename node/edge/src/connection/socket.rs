@@ -40,14 +40,14 @@ impl Connection {
                     return Poll::Ready(unreadable(error).map_or(Wake::Gone, Wake::Unreadable));
                 }
                 Some(Ok(Message::Close(frame))) => return Poll::Ready(closed_with(frame.as_ref())),
-                // Only writing knows these.
+                // Raw frames occur only when writing.
                 Some(Ok(Message::Frame(_))) => {}
                 None => return Poll::Ready(Wake::Gone),
             }
         }
     }
 
-    /// Counts what its client has not read among what the node holds for all of them; ready when others need the memory.
+    /// Counts the client's unread output against the node's pool. Ready if the connection must close to free memory.
     pub(super) fn poll_outbound(&mut self, context: &Context<'_>) -> Poll<()> {
         if self.out.closing().is_some() {
             self.unread = Unread::default();
@@ -65,7 +65,7 @@ impl Connection {
         Poll::Pending
     }
 
-    /// Whether what the client sends stays in its socket just now. Who does not read its answers gets no more of them.
+    /// Returns whether reading is paused. That includes a client that does not read its responses.
     pub(super) fn is_deaf(&self) -> bool {
         let most = self.edge.runtime.config.limits.submissions_per_session_max as usize;
         let full = self.live.as_ref().is_some_and(|live| live.pending.is_full(most));
@@ -74,7 +74,7 @@ impl Connection {
         full || ends || holds || self.out.is_behind() || !self.operations.is_empty()
     }
 
-    /// Writes what waits, as far as the socket takes it.
+    /// Writes queued frames for as long as the socket accepts them.
     pub(super) fn poll_write(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Result<(), Error> {
         let mut socket = Pin::new(socket);
         let mut written = false;
@@ -84,18 +84,18 @@ impl Connection {
             written = true;
         }
         if self.unflushed {
-            // Else what has gone out would go on counting as held by a client for whom something always waits.
+            // Flush first, or a client whose outbox is never empty would keep its sent bytes counted.
             match socket.as_mut().poll_flush(context) {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(flushed) => flushed?,
             }
             self.unflushed = false;
             self.out.flushed();
-            // The system still has some of it to send, and the question is behind that.
+            // The kernel has yet to send some of it, and the probe's ping is behind that.
             self.probe.waited_for_line(clock::now());
         }
         while let Some(bytes) = self.out.next_bytes() {
-            // A large frame takes another way, once everything before it has gone out.
+            // A large frame bypasses the library, after all earlier output has been flushed.
             let is_large = bytes > LARGE_BYTES;
             let may_go_on = match is_large {
                 true => socket.as_mut().poll_flush(context),
@@ -132,7 +132,7 @@ impl Connection {
     }
 }
 
-/// What the close frame of a client says.
+/// Interprets a client's close frame.
 fn closed_with(frame: Option<&CloseFrame>) -> Wake {
     match frame {
         Some(frame) if frame.code == CloseCode::Size => Wake::SentTooLarge,
@@ -143,7 +143,8 @@ fn closed_with(frame: Option<&CloseFrame>) -> Wake {
     }
 }
 
-/// What a client has said before its connection broke: who closes does not always wait until it is read, and writing fails first.
+/// Looks for a close frame after a write has failed. A client may disconnect right after sending it, so the write error
+/// can come first.
 pub(super) fn last_words(socket: &mut Socket, context: &mut Context<'_>) -> Wake {
     while let Poll::Ready(Some(Ok(message))) = socket.poll_next_unpin(context) {
         if let Message::Close(frame) = message {
@@ -153,7 +154,7 @@ pub(super) fn last_words(socket: &mut Socket, context: &mut Context<'_>) -> Wake
     Wake::Gone
 }
 
-/// Why no frame can be read any more, where the client can still be told.
+/// Returns the close reason for a read error, or `None` if the client cannot be notified.
 fn unreadable(error: Error) -> Option<CloseReason> {
     match error {
         Error::Capacity(_) => Some(CloseReason::TooLarge),

@@ -1,4 +1,4 @@
-//! How long deliveries take, for metrics and traces: from the frame that went out to its confirmation.
+//! Measures delivery latency, from sending a frame to its confirmation, for metrics and traces.
 
 use crate::edge::Edge;
 use std::collections::VecDeque;
@@ -16,20 +16,19 @@ struct InFlight {
     span: Span,
 }
 
-/// The deliveries of one session that are under way. An idle session has none, and nearly all are idle: then it is a pointer.
+/// A session's deliveries in flight. Boxed, because nearly all sessions are idle and have none.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries(Option<Box<UnderWay>>);
 
 #[derive(Debug, Default)]
 struct UnderWay {
     in_flight: VecDeque<InFlight>,
-    /// Traces whose messages have come and are not written yet.
+    /// The trace contexts of messages that have arrived but are not written yet.
     traces: Vec<(MessageKey, TraceContext, SystemTime)>,
 }
 
 impl Deliveries {
-    /// A message that belongs to a trace has come for the session. Bounded: one whose entry is never handed on must not stay for
-    /// ever.
+    /// Records the arrival of a sampled message. The list is bounded, because an entry may never be sent.
     #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
     pub(super) fn arrived(&mut self, edge: &Edge, key: MessageKey, context: TraceContext) {
         let traces = &mut self.0.get_or_insert_default().traces;
@@ -38,7 +37,7 @@ impl Deliveries {
         }
     }
 
-    /// A frame goes out under a sync id.
+    /// Records that a frame was sent under `sync_id`.
     pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, key: MessageKey) {
         let UnderWay { in_flight, traces } = &mut **self.0.get_or_insert_default();
         let span = match traces.iter().position(|(traced, ..)| *traced == key) {
@@ -70,7 +69,7 @@ impl Deliveries {
         });
     }
 
-    /// The client confirmed a sync id.
+    /// Records the client's confirmation of `sync_id`.
     pub(super) fn confirmed(&mut self, edge: &Edge, sync_id: u32) {
         let Some(under_way) = &mut self.0 else { return };
         let mut in_flight = under_way.in_flight.iter();

@@ -1,4 +1,4 @@
-//! Frames to a client, in the form that it takes.
+//! Encodes frames within a client's encoding and size limits.
 
 use super::truncate;
 use crate::refusal::Refusal;
@@ -18,33 +18,33 @@ use tim_wire::{
 const PING: &[u8] = &[Command::Ping.number()];
 const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
 
-/// What a client takes.
+/// A client's encoding and size limits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Form {
-    /// As its login chose.
+    /// Chosen at login.
     pub(crate) encoding: Encoding,
-    /// Largest frame that it takes.
+    /// Largest frame that it accepts.
     pub(crate) frame_bytes_max: usize,
     /// Largest text or binary field that it decodes.
     pub(crate) field_bytes_max: usize,
 }
 
-/// An answer to an operation.
+/// Encodes the response to an operation.
 pub(crate) fn ack(ack: &TimAck, encoding: Encoding) -> Bytes {
     server_frame(Command::Ack, None, &ack.encode_payload(encoding))
 }
 
-/// The answer to a ping, which is a ping.
+/// Returns the response to a ping, which is itself a ping.
 pub(crate) fn ping() -> Bytes {
     Bytes::from_static(PING)
 }
 
-/// "No more offline messages".
+/// Returns the frame that marks the end of offline messages.
 pub(crate) fn offline_end() -> Bytes {
     Bytes::from_static(OFFLINE_END)
 }
 
-/// One entry; `None` for one without anything to show.
+/// Encodes an entry, or returns `None` if it has nothing to deliver.
 pub(crate) fn entry(
     entry: &Entry,
     to: &AccountId,
@@ -62,7 +62,7 @@ pub(crate) fn entry(
     )))
 }
 
-/// A message as it stands in a batch of offline messages.
+/// Encodes a message for a batch of offline messages.
 fn listed(entry: &Entry, to: &AccountId, form: Form) -> Result<Bytes, EnvelopeError> {
     let (body, stamp) = Envelope::open(&entry.body)?.listed(entry, to, true)?;
     for_recipient(body.payload(&stamp, form.encoding)?, entry, to, form)
@@ -77,7 +77,7 @@ fn for_recipient(payload: Bytes, entry: &Entry, to: &AccountId, form: Form) -> R
     Ok(fitted(&edit_for_others(edit), form))
 }
 
-/// Encodes a message, truncated if the client cannot take all of it.
+/// Encodes a message, truncated if it exceeds the client's limits.
 pub(crate) fn fitted(message: &TimMessage, form: Form) -> Bytes {
     truncate::message(message.encode_payload(form.encoding), form)
 }
@@ -109,7 +109,7 @@ pub(crate) fn response(mut response: TimResponse, form: Form) -> Result<Bytes, R
     Ok(frame)
 }
 
-/// A batch of offline messages. What cannot be read is left out: it must not hold up the rest.
+/// Encodes a batch of offline messages. Unreadable entries are omitted, so that they do not block the rest.
 pub(crate) fn offline_batch(
     entries: &[(ConversationId, Arc<Entry>)],
     to: &AccountId,
@@ -132,7 +132,7 @@ pub(crate) fn offline_batch(
     server_frame(Command::OfflineMessages, Some(sync_id.cast_signed()), &payload)
 }
 
-/// An answer to a query of lists, profiles or rooms.
+/// Encodes the response to a query for lists, profiles or rooms.
 pub(crate) fn nodes(nodes: &TimNodes, encoding: Encoding) -> Bytes {
     server_frame(Command::Nodes, None, &nodes.encode_payload(encoding))
 }
@@ -154,7 +154,7 @@ mod tests {
         }
     }
 
-    /// An entry of which every number is as long as it can be.
+    /// Returns an entry whose numbers all have their longest encoding.
     fn longest(kind: EntryKind, message: TimMessage, to: Option<Tid>) -> Arc<Entry> {
         let (body, _) = Envelope::seal(message, &Tid::of("a"), to, None);
         Arc::new(Entry {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offline_batch_is_no_larger_than_the_session_reckons() {
+    fn offline_batch_fits_the_sessions_size_estimate() {
         let to = AccountId::new("b".repeat(64)).unwrap();
         let entries = [
             longest(EntryKind::Message, TimMessage::direct("b", 1), Some(Tid::of("b"))),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_message_is_left_out_of_a_batch_and_the_others_are_in_it() {
+    fn batch_omits_only_the_damaged_message() {
         let saying = |text: &str| {
             let message = TimMessage {
                 data_string: Some(text.to_owned()),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_only_small_frames_gets_a_large_message_truncated() {
+    fn large_message_is_truncated_for_small_frame_clients() {
         let to = AccountId::new("b".repeat(64)).unwrap();
         let large = |bytes: usize| TimMessage {
             data_string: Some("x".repeat(bytes)),

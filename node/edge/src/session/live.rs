@@ -29,24 +29,24 @@ pub(crate) struct Live {
     pub(crate) id: SessionId,
     pub(crate) account: AccountId,
     pub(crate) class: DeviceClass,
-    /// The class under which it is kept what was delivered.
+    /// The device class under which its delivery cursors are stored.
     cursor_class: DeviceClass,
     pub(crate) sender: Sender,
     pub(crate) encoding: Encoding,
     /// Whether the login opted in to edits, reactions and events.
     pub(crate) extensions: bool,
-    /// Largest frame that its client takes, as far as its requests have shown that.
+    /// Largest frame that its client accepts, as inferred from its requests.
     pub(crate) frame_bytes_max: usize,
     /// Largest text or binary field that its client decodes.
     field_bytes_max: usize,
-    /// It has closed over a large frame lately, and has not shown yet what it is.
+    /// The client recently closed over a large frame, and no request has identified it yet.
     may_be_atim: bool,
     pub(crate) pending: PendingQueue,
     pub(crate) last_ping: Moment,
     pub(crate) routes: Routes,
-    /// Of this session's requests.
+    /// The rate meter of this session.
     pub(crate) meter: Meter,
-    /// Of the requests of all its account's sessions on this node.
+    /// The rate meter of all the account's sessions on this node.
     pub(crate) account_meter: SharedMeter,
     core: Session,
     deliveries: Deliveries,
@@ -104,7 +104,7 @@ impl Live {
         Principal::user(self.account.clone(), &self.sender, self.class).in_session(self.id)
     }
 
-    /// When the delivery machine, or the wait for a ping, is due.
+    /// Returns the next deadline of the delivery state machine or of the ping timeout.
     pub(crate) fn deadline(&self, edge: &Edge) -> Moment {
         let silent = self
             .last_ping
@@ -114,7 +114,7 @@ impl Live {
             .map_or(silent, |deadline| deadline.min(silent))
     }
 
-    /// A timer has rung, perhaps for nothing.
+    /// Handles a timer, which may be spurious.
     pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, out: &mut Outbox) {
         let now = clock::now();
         self.routes.tidy(now);
@@ -131,7 +131,7 @@ impl Live {
         }
     }
 
-    /// Takes what others posted, except outcomes.
+    /// Handles a posted input other than an outcome.
     pub(crate) fn input(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, input: Input, out: &mut Outbox) {
         match input {
             Input::Pushed {
@@ -182,7 +182,7 @@ impl Live {
                 out.push(frames::ack(&ack, self.encoding));
             }
             Input::Close(reason) => out.close(reason),
-            // The connection takes these.
+            // The connection handles these.
             Input::Outcome { .. } | Input::SendAs { .. } | Input::Probe { .. } => {}
         }
     }
@@ -217,18 +217,19 @@ impl Live {
         self.may_be_atim = false;
     }
 
-    /// A request came in. Those of atim show that it is one, and every request for a list does so before that is answered.
+    /// Infers from a request whether the client is atim, whose frames have trailing padding. A request for a list thus
+    /// identifies it before the response is built.
     pub(crate) fn learn(&mut self, edge: &Edge, frame: &ClientFrame) {
         if frame.has_rest() {
             self.use_small_frames(edge);
         } else if self.may_be_atim && frame.command() != Some(Command::Auth) {
-            // A login that shows nothing proves nothing.
+            // Only a request counts: a login without padding proves nothing.
             self.frame_bytes_max = usize::MAX;
             self.may_be_atim = false;
         }
     }
 
-    /// What its client takes.
+    /// Returns the client's encoding and size limits.
     pub(crate) fn form(&self) -> frames::Form {
         frames::Form {
             encoding: self.encoding,
@@ -237,7 +238,7 @@ impl Live {
         }
     }
 
-    /// Whether the client takes a frame of that size.
+    /// Returns whether the frame is within the client's size limit.
     fn takes(&self, frame: &Bytes) -> bool {
         frame.len() <= self.frame_bytes_max
     }
@@ -259,9 +260,9 @@ impl Live {
         }
     }
 
-    /// Gives an event to the delivery machine and does what it says.
+    /// Passes an event to the delivery state machine, and carries out its effects.
     pub(crate) fn handle(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, event: Event, out: &mut Outbox) {
-        // What follows from an effect has its turn after the others: it may write more, and they come before that.
+        // Events that an effect causes are handled after all effects, so that their output comes later.
         let mut following = Vec::new();
         let mut next = Some(event);
         let oldest = self.core.oldest_unconfirmed();
@@ -285,7 +286,7 @@ impl Live {
             && self.core.is_settled()
             && let Some(settled) = self.settled.take()
         {
-            // Whoever drains may have given up waiting.
+            // The drain may have stopped waiting.
             let _ = settled.send(());
         }
     }
@@ -377,7 +378,7 @@ impl Live {
                     self.deliveries.sent(edge, sync_id, entry.key);
                 }
             }
-            // No client confirms what it is not sent: it would hold up everything behind it.
+            // Confirm an unsent entry here, or it would block everything behind it.
             (None, Some(sync_id)) => following.push(Event::Confirmed(sync_id)),
             (None, None) => {}
         }
@@ -386,15 +387,15 @@ impl Live {
         }
     }
 
-    /// Takes the session out of the tables of this node.
+    /// Removes the session from this node's tables.
     pub(crate) fn forget(&self, edge: &Edge) {
         edge.runtime.sessions.remove(self.id);
         edge.runtime.metrics.unconfirmed.set(self.id, None);
         edge.runtime.local_accounts.leave(&self.account, self.id);
     }
 
-    /// The client has closed its connection over a frame that is larger than it takes. At its next login it is given smaller ones.
-    /// Where it has done so again, the message is passed over: it stays in history and comes to devices of other classes.
+    /// Handles a client that closed over a frame that was too large for it. Its next login gets smaller frames. If it
+    /// happens again, the message is skipped, but stays in the history and reaches devices of other classes.
     pub(crate) fn sent_too_large(&mut self, edge: &Edge) {
         tracing::debug!(
             tim.session.id = self.id.0,
@@ -404,12 +405,12 @@ impl Live {
             edge.small_readers.remember(&self.account, self.class);
             return;
         }
-        // Nobody is left to be written to, and cursors are saved with the end of the session.
+        // The effects are not needed: the client is gone, and cursors are saved when the session ends.
         let mut effects = Vec::new();
         self.core.handle(clock::now(), Event::TooLarge, &mut effects);
     }
 
-    /// The session ends: what the client has confirmed is kept, so that it is not given that again.
+    /// Saves the confirmed cursors at the end of the session, so that those messages are not redelivered.
     pub(crate) fn save(&self, edge: &Edge, mailbox: &Arc<Mailbox>) {
         for (conversation, from, to) in self.core.unsaved() {
             edge.runtime.databases.move_cursor(
@@ -423,7 +424,7 @@ impl Live {
         }
     }
 
-    /// The client confirmed a sync id.
+    /// Handles the client's confirmation of `sync_id`.
     pub(crate) fn confirmed(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, sync_id: u32, out: &mut Outbox) {
         self.deliveries.confirmed(edge, sync_id);
         self.handle(edge, mailbox, Event::Confirmed(sync_id), out);

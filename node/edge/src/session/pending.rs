@@ -1,4 +1,4 @@
-//! The messages of one session that have no outcome yet: what to answer when it comes, and how long it took.
+//! A session's messages that await their outcome, with the data for their responses and latency metrics.
 
 use super::moderation::ModerationQueue;
 use std::collections::VecDeque;
@@ -13,30 +13,27 @@ use tokio::time::Instant;
 /// A message between its frame and its outcome.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    /// Its identity.
     pub(crate) key: MessageKey,
-    /// The command that an error answer names.
+    /// The command for an error response.
     pub(crate) tim_type: i8,
-    /// The id that the client gave it, which a refusal names.
+    /// The client's ID, for an error response.
     pub(crate) client_id: Option<i64>,
-    /// What was asked.
     pub(crate) operation: Operation,
-    /// Whom it is for, or whom it concerns.
+    /// The recipient, or the account that the operation concerns.
     pub(crate) peer: AccountId,
-    /// The room that it is for.
     pub(crate) room: Option<RoomId>,
-    /// Of its body.
+    /// Size of the body.
     pub(crate) bytes: usize,
     /// When the frame was read.
     pub(crate) since: Instant,
-    /// The trace's root, ended by the answer.
+    /// The root span, which ends with the response.
     pub(crate) span: Span,
 }
 
-/// Bodies of one session without an outcome, in bytes, behind which nothing more is read from its client.
+/// Reading from a client pauses once its pending message bodies total this many bytes.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Frames up to this size cost no more than the connection that sends them.
+/// Frames up to this size are not counted, because they cost no more than their connection.
 const SMALL_BYTES: usize = 4 << 10;
 
 /// In the order of their frames; bounded by `limits.submissions_per_session_max` and in bytes.
@@ -46,16 +43,15 @@ pub(crate) struct PendingQueue {
     /// The newest of them, which are not in a lane yet.
     pub(crate) moderation: ModerationQueue,
     bytes: usize,
-    /// The frame at hand, while something has to be asked before it can be submitted.
+    /// Size of the current frame while it waits for a lookup before its submission.
     asked_about_bytes: usize,
-    /// The same of all sessions of the node.
+    /// The pending bytes of all sessions on this node.
     of_node: Arc<Backlog>,
-    /// Whoever waits until all have their outcome, while somebody does.
+    /// Dropped once all messages have their outcome, to wake the waiter.
     settled: Option<oneshot::Sender<()>>,
 }
 
 impl PendingQueue {
-    /// Nothing waits.
     pub(crate) fn new(of_node: Arc<Backlog>) -> Self {
         Self {
             waiting: VecDeque::new(),
@@ -67,7 +63,7 @@ impl PendingQueue {
         }
     }
 
-    /// Ends when everything that waits now has its outcome; nothing where nothing waits.
+    /// Returns a receiver that completes once the queue is empty, or `None` if it is empty already.
     pub(crate) fn until_settled(&mut self) -> Option<oneshot::Receiver<()>> {
         if self.waiting.is_empty() {
             return None;
@@ -77,7 +73,7 @@ impl PendingQueue {
         Some(is_settled)
     }
 
-    /// Adds the newest; gives it back when the node has no room for its body.
+    /// Adds a message, or returns it if the node has no room for its body.
     pub(crate) fn push(&mut self, pending: Pending) -> Option<Pending> {
         if !self.of_node.take(pending.bytes) {
             return Some(pending);
@@ -87,13 +83,13 @@ impl PendingQueue {
         None
     }
 
-    /// Takes the one with the key; nearly always the oldest.
+    /// Removes the message with this key, which is nearly always the oldest.
     pub(crate) fn take(&mut self, key: MessageKey) -> Option<Pending> {
         let place = self.waiting.iter().position(|pending| pending.key == key)?;
         let pending = self.waiting.remove(place)?;
         self.give_back(pending.bytes);
         if self.waiting.is_empty() {
-            // An idle session keeps no buffer. Whoever waits hears of the sender's end.
+            // An idle session keeps no buffer. Dropping the sender wakes the waiter.
             self.waiting = VecDeque::new();
             self.settled = None;
         }
@@ -105,12 +101,12 @@ impl PendingQueue {
         self.of_node.give_back(bytes);
     }
 
-    /// Whether the node has room for a frame of that size that may have to wait.
+    /// Returns whether the node has room to hold a frame of this size while it waits.
     pub(crate) fn has_room(&self, frame_bytes: usize) -> bool {
         frame_bytes <= SMALL_BYTES || self.of_node.has_room(frame_bytes)
     }
 
-    /// The frame at hand waits for an answer.
+    /// Counts the current frame while it waits for a lookup.
     pub(crate) fn begin_asking(&mut self, frame_bytes: usize) {
         if frame_bytes > SMALL_BYTES && self.asked_about_bytes == 0 {
             self.asked_about_bytes = frame_bytes;
@@ -118,19 +114,18 @@ impl PendingQueue {
         }
     }
 
-    /// It does not any more; its size.
+    /// Stops counting that frame, and returns its size.
     pub(crate) fn end_asking(&mut self) -> usize {
         let frame_bytes = std::mem::take(&mut self.asked_about_bytes);
         self.of_node.give_back(frame_bytes);
         frame_bytes
     }
 
-    /// How many wait.
     pub(crate) fn length(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Whether it has to wait for outcomes before more is taken.
+    /// Returns whether reading must pause until outcomes arrive.
     pub(crate) fn is_full(&self, length_max: usize) -> bool {
         self.length() >= length_max || self.bytes >= BYTES_MAX
     }
@@ -162,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_goes_on_after_the_last_outcome() {
+    fn waiter_wakes_after_the_last_outcome() {
         let mut queue = PendingQueue::new(Arc::new(Backlog::new(BYTES_MAX)));
         assert!(queue.until_settled().is_none());
         for number in [1, 2] {
@@ -176,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_are_bounded_for_a_session_and_for_all_of_them() {
+    fn pending_bytes_are_limited_per_session_and_per_node() {
         let of_node = Arc::new(Backlog::new(3 * BYTES_MAX));
         let [mut one, mut other] = [(); 2].map(|()| PendingQueue::new(Arc::clone(&of_node)));
         assert!(one.push(pending(1, BYTES_MAX - 1)).is_none());

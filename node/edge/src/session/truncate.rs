@@ -1,4 +1,5 @@
-//! Fits oversized frames to a client with a small receive buffer. Nothing is cut or dropped without a sign of it.
+//! Fits oversized frames to a client with a small receive buffer. The client is notified of everything that is cut or
+//! dropped.
 
 use super::frames;
 use crate::refusal::Refusal;

@@ -1,5 +1,6 @@
-//! Commands 95, 96 and 97: raw frames, perhaps in several messages. To an account (95, 96) under the rules of a message,
-//! to who is online, without echo and answer; into a virtual room (97) as a push.
+//! Commands 95, 96 and 97: raw frames, which may span several WebSocket messages. Commands 95 and 96 go to an account's
+//! online sessions under the permissions of a message, without an echo or response. Command 97 pushes to a virtual
+//! room.
 
 use super::{message, stream};
 use crate::connection::Connection;
@@ -12,11 +13,11 @@ use tim_node_service::{self as service, Transient, tim};
 use tim_wire::frame::{BigData, BigDataAssembler, BigDataPiece};
 use tim_wire::{Command, ErrorCode};
 
-/// What is wrong where the end of the target is not found.
+/// The error for a frame whose target has no terminator.
 const NO_TARGET: &str =
     "frame.target: missing or invalid; terminate it with '|' in command 95, or byte 131 in 96 and 97";
 
-/// Takes a message that is a frame, or the beginning of one.
+/// Handles a WebSocket message that holds a whole frame or its beginning.
 pub(super) fn begin(connection: &mut Connection, frame: Bytes) {
     let limit = connection.edge.runtime.config.limits.big_data_bytes_max as usize;
     if frame.len() > limit {
@@ -31,16 +32,16 @@ pub(super) fn begin(connection: &mut Connection, frame: Bytes) {
         }
         Ok(Some(complete)) => piece(connection, complete),
         Ok(None) => connection.begin_big_data(assembler),
-        // A first message has nothing that it could overshoot.
+        // The first message cannot exceed an announced length.
         Err(_) => {}
     }
 }
 
-/// Passes over a frame that was refused, with all messages that belong to it.
+/// Skips a rejected frame, including its remaining messages.
 pub(super) fn pass_over(connection: &mut Connection, frame: Bytes) {
     let limit = connection.edge.runtime.config.limits.big_data_bytes_max as usize;
     let mut assembler = BigDataAssembler::new(limit);
-    // What it is has been answered; what matters is whether more of it comes.
+    // The error has been sent. Parse only to find out whether more messages follow.
     let _ = assembler.push(frame);
     if assembler.is_open() {
         connection.pass_over_big_data(assembler);
@@ -51,7 +52,8 @@ fn too_large(connection: &mut Connection, length: usize, limit: usize) {
     refuse(connection, format!("frame: {length} bytes; at most {limit}"));
 }
 
-/// Takes what several messages have become. The first one was judged alone, so whether there is room for all is seen here.
+/// Handles a frame that was assembled from several messages. Only the first was checked against the memory limit, so
+/// the whole is checked here.
 pub(crate) fn assembled(connection: &mut Connection, given: BigDataPiece) {
     let (tim_type, bytes) = match &given {
         BigDataPiece::Complete(big_data) if big_data.command != Command::BigBinaryStream => {
@@ -68,7 +70,7 @@ pub(crate) fn assembled(connection: &mut Connection, given: BigDataPiece) {
     connection.note_waiting(bytes, false);
 }
 
-/// Takes what the messages of a frame have become.
+/// Handles the result of assembling a frame.
 pub(crate) fn piece(connection: &mut Connection, piece: BigDataPiece) {
     match piece {
         BigDataPiece::Complete(big_data) => complete(connection, big_data),
@@ -78,7 +80,7 @@ pub(crate) fn piece(connection: &mut Connection, piece: BigDataPiece) {
     }
 }
 
-/// Nothing more has come of a frame for so long: what comes next is taken for frames of their own again.
+/// Reports a frame that has stalled for `after`. Later messages are parsed as separate frames again.
 pub(crate) fn given_up(connection: &mut Connection, after: Duration) {
     let detail = format!(
         "frame: the next fragment did not arrive within {} s",
@@ -87,7 +89,7 @@ pub(crate) fn given_up(connection: &mut Connection, after: Duration) {
     refuse(connection, detail);
 }
 
-/// Whatever the command, the answer names 96, as with the reference.
+/// The error names command 96 for all three commands, as in upstream tim.
 fn refuse(connection: &mut Connection, detail: String) {
     let refusal = Refusal::field(ErrorCode::BigData, detail);
     connection.edge.runtime.metrics.rejected_with(refusal.error_type);

@@ -8,7 +8,6 @@ use tim_node_service::{self as service, Error, tim};
 use tim_wire::structs::business;
 use tim_wire::{Command, ErrorCode, TimReq};
 
-/// Takes a request.
 pub(super) fn begin(connection: &mut Connection, request: TimReq) {
     let Some(rtype) = request.rtype else {
         let detail = "request.rtype: missing; an operation is required".to_owned();

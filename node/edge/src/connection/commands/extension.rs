@@ -1,4 +1,4 @@
-//! Command 98: the messenger's requests. Each gets one response with its `id`, also if it fails.
+//! Command 98: the messenger's requests. Each gets exactly one response with its `id`, even if it fails.
 
 use super::{pieces, streamed};
 use crate::connection::Connection;

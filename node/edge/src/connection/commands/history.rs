@@ -11,14 +11,13 @@ use tim_node_service::{Error, tim};
 use tim_wire::frame::server_frame;
 use tim_wire::{Command, ErrorCode, TimReq, message_list_payload};
 
-/// What a frame has around its messages, at most.
+/// Maximum overhead of a frame around its messages.
 const AROUND_BYTES: usize = 16;
-/// The history of a chat of two accounts.
+/// The history of a direct conversation.
 const DIRECT: i32 = 1;
 /// The history of a room, for its members.
 const ROOM: i32 = 2;
 
-/// Takes a request.
 pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     let refuse = |connection: &mut Connection, refusal: Refusal| {
         refusal.answer(connection, Command::PullMessages.tim_type());
@@ -40,12 +39,12 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     };
     let of = match of {
         Ok(of) => of,
-        // Unlike elsewhere, an id that is none is a wrong parameter here.
+        // Unlike elsewhere, an invalid ID is a parameter error here.
         Err(error) => return refuse(connection, Refusal::from(error).with_code(ErrorCode::Parameters)),
     };
     let Some(live) = &connection.live else { return };
     let form = live.form();
-    // Nanoseconds since 1970 as text, a refinement of the later generation of clients.
+    // Unix nanoseconds as text. Only the newer generation of clients sends it.
     let not_after_ns = request.node2.as_deref().and_then(|text| text.parse().ok());
     let asked = Asked::new(newest, not_after_ns, limit);
     connection.call(
@@ -61,13 +60,14 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     );
 }
 
-/// A page as it is sent: one frame, as timgo hands what comes to the application in any order, and an application may take a short page
-/// for the beginning of the chat. To who takes only small frames it may be several: each but the last tells by its id how many follow.
+/// Encodes a page as one frame, because timgo passes frames to the application in any order, and an application may
+/// take a short page for the start of the conversation. A client that accepts only small frames may get several; the ID
+/// of each but the last gives the number that follow.
 fn answer(messages: Vec<Bytes>, form: frames::Form) -> VecDeque<Bytes> {
     let encoding = form.encoding;
     let mut runs = pieces::runs(messages, form.frame_bytes_max - AROUND_BYTES, Bytes::len);
     if runs.is_empty() {
-        // Who asks is answered, also when there is nothing.
+        // An empty page still gets a response.
         runs.push(Vec::new());
     }
     let mut frames = VecDeque::with_capacity(runs.len());
@@ -86,7 +86,7 @@ mod tests {
 
     const KIB: usize = 1 << 10;
 
-    /// Messages of so many bytes of text, as a page; per frame its bytes, its id, and the lengths of its texts.
+    /// Encodes a page of messages with these text lengths. Returns each frame's size, ID and text lengths.
     fn sent(
         lengths: &[usize],
         encoding: Encoding,
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_comes_in_small_frames_to_who_takes_no_others() {
+    fn page_is_split_for_small_frame_clients() {
         let lengths = [vec![80; 100], vec![20 * KIB, 1, 7 * KIB, 2 * KIB]].concat();
         let frames = sent(&lengths, Encoding::Thrift, 8 * KIB);
         let texts: Vec<usize> = frames.iter().flat_map(|(_, _, texts)| texts.clone()).collect();
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_is_one_frame_to_all_others_and_where_it_is_empty() {
+    fn page_is_one_frame_for_other_clients_or_if_empty() {
         for encoding in Encoding::ALL {
             let frames = sent(&[20 * KIB, 20 * KIB], encoding, usize::MAX);
             assert!(matches!(&frames[..], [(_, None, texts)] if texts.len() == 2));

@@ -1,5 +1,5 @@
-//! Command 42, questions: profiles of accounts, and what is told about rooms. Clients ask for everybody in a room at once, so the
-//! answer comes in as many frames as it takes, each of a size that all clients read.
+//! Command 42, queries for account profiles and room details. Clients query all members of a room at once, so the
+//! response is split into frames that every client can read.
 
 use super::pieces;
 use crate::connection::{Connection, Continuation};
@@ -12,45 +12,44 @@ use tim_core::id::AccountId;
 use tim_node_service::{Error, Service};
 use tim_wire::{Command, Encoding, ErrorCode, TimNodes, WireStruct};
 
-/// How many are read at once: each may have 64 KiB.
+/// Records read at once. Each may have 64 KiB.
 const READ_AT_ONCE: usize = 64;
-/// What a frame has around each, at most.
+/// Maximum overhead of one record in a frame.
 const AROUND_BYTES: usize = 32;
 
-/// What is known under an id.
+/// A record and its ID.
 pub(super) struct Found<B> {
     pub(super) id: String,
-    /// As clients are told it.
+    /// The record in its wire form.
     pub(super) bean: B,
-    /// About as much as it takes in a frame.
+    /// Its approximate encoded size.
     pub(super) bytes: usize,
 }
 
-/// Something that may be asked for by ids.
+/// A kind of record that clients query by ID.
 pub(super) trait Subject: 'static {
-    /// What names one.
     type Id: Ord + Send + 'static;
-    /// What is told of one.
+    /// The record's wire form.
     type Bean: WireStruct + Send + 'static;
 
-    /// Leave out a field each that may be large, what is missed least first.
+    /// Functions that each remove one potentially large field, least important first.
     const EXPENDABLE: &'static [fn(&mut Self::Bean)];
 
-    /// What is no id names nothing.
+    /// Parses an ID. An invalid one matches nothing.
     fn id(text: String) -> Option<Self::Id>;
 
-    /// Those that are there, as far as `viewer` may see them.
+    /// Reads the records that exist and that `viewer` may see.
     fn read(
         service: Arc<Service>,
         viewer: AccountId,
         ids: Vec<Self::Id>,
     ) -> BoxFuture<'static, Result<Vec<Found<Self::Bean>>, Error>>;
 
-    /// One frame of the answer.
+    /// Builds one frame of the response.
     fn answer(found: BTreeMap<String, Self::Bean>) -> TimNodes;
 }
 
-/// Takes a question.
+/// Handles a query.
 pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
     let asked = nodes.nodelist.unwrap_or_default();
     if asked.is_empty() {
@@ -64,7 +63,8 @@ pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> R
     Ok(())
 }
 
-/// Takes a query without a type. It is about `First` if one of its leading IDs names such an object, and about `Second` otherwise.
+/// Handles a query without a type. It is about `First` if one of its leading IDs names such an object, and about
+/// `Second` otherwise.
 pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Connection, nodes: TimNodes) {
     let Some(viewer) = viewer(connection) else { return };
     let leading = nodes.nodelist.iter().flatten().take(READ_AT_ONCE).cloned();
@@ -90,7 +90,7 @@ fn viewer(connection: &Connection) -> Option<AccountId> {
     connection.live.as_ref().map(|live| live.principal().account)
 }
 
-/// Leaves out fields until what is told of one fits into a frame of the client.
+/// Removes fields until the record fits into one of the client's frames.
 fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
     let mut expendable = S::EXPENDABLE.iter();
     while found.id.len() + found.bytes + AROUND_BYTES > frame_bytes_max
@@ -101,12 +101,12 @@ fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
     }
 }
 
-/// Reads some of the ids and answers with those, then with the rest.
+/// Reads and sends one batch of records, and then continues with the remaining IDs.
 fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_answered: bool) {
     let Some(viewer) = viewer(connection) else { return };
     let encoding = connection.encoding(Encoding::Thrift);
     let service = Arc::clone(&connection.edge.service);
-    // From the end, so that the rest stays where it is.
+    // Take from the end, so that the remaining IDs are not moved.
     let some = ids.split_off(ids.len().saturating_sub(READ_AT_ONCE));
     connection.begin_when_read(Box::pin(async move {
         let found = S::read(service, viewer, some).await;
@@ -122,7 +122,7 @@ fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_
                 let bytes_of = |found: &Found<S::Bean>| found.id.len() + found.bytes + AROUND_BYTES;
                 let mut runs = pieces::runs(found, pieces::frame_bytes(encoding), bytes_of);
                 if runs.is_empty() && ids.is_empty() && !is_answered {
-                    // Who asks is answered, also when there is nothing.
+                    // An empty result still gets a response.
                     runs.push(Vec::new());
                 }
                 let is_answered = is_answered || !runs.is_empty();

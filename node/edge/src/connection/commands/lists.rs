@@ -1,4 +1,4 @@
-//! Command 41, lists of accounts and rooms. An empty list gets no answer, as clients expect.
+//! Command 41, lists of accounts and rooms. An empty list gets no response, as clients expect.
 
 use super::business::refuse;
 use super::pieces;
@@ -13,14 +13,14 @@ use tim_node_service::{Error, Service, tim};
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{ErrorCode, TimNodes};
 
-/// Most bytes of a list in one frame: a million accounts. Clients take up to 32 MiB.
+/// Maximum bytes of a list in one frame, enough for a million accounts. Clients accept up to 32 MiB.
 const FRAME_BYTES_MAX: usize = 16 << 20;
-/// What a frame has around the accounts, at most; a room's id is most of it.
+/// Maximum overhead of a frame around the accounts, mostly the room ID.
 const AROUND_LIST_BYTES: usize = 96;
-/// What a frame has around each account, at most.
+/// Maximum overhead per account.
 const AROUND_BYTES: usize = 3;
 
-/// Takes a request for a list; `room` is the room that it is about, if any.
+/// Handles a request for a list. `room` is the room that it concerns, if any.
 pub(super) fn begin(connection: &mut Connection, rtype: i32, room: Option<String>) {
     connection.call(
         |service, principal| async move { read(&service, &principal.account, rtype, room).await },
@@ -80,9 +80,9 @@ async fn read(
     ))
 }
 
-/// A list as it is sent. Nothing tells clients that a list goes on in another frame, and some take the last one for all: so it is one
-/// frame, up to half of what they take. Who takes only smaller ones gets as many as it needs: atim hands each to the application as it
-/// comes, which asks for the profiles of those in it.
+/// Encodes a list. The protocol cannot mark a list as continued, and some clients treat the last frame as the whole
+/// list, so it is one frame of up to half their limit. A client that accepts only small frames gets several: atim
+/// passes each to the application, which then queries the profiles in it.
 fn written(list: &TimNodes, listed: Vec<String>, form: frames::Form) -> VecDeque<Bytes> {
     let bytes_max = form.frame_bytes_max.min(FRAME_BYTES_MAX) - AROUND_LIST_BYTES;
     let runs = pieces::runs(listed, bytes_max, |listed| listed.len() + AROUND_BYTES);
@@ -102,7 +102,7 @@ mod tests {
     use tim_wire::frame::SMALL_FRAME_BYTES;
     use tim_wire::{Encoding, ServerFrame, WireStruct};
 
-    /// These accounts, listed as members of a room; per frame its bytes and whom it names.
+    /// Encodes the accounts as a member list. Returns each frame's size and accounts.
     fn sent(accounts: &[String], encoding: Encoding, frame_bytes_max: usize) -> Vec<(usize, Vec<String>)> {
         let list = TimNodes {
             ntype: node_kind::ROOM_USERS,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_comes_in_small_frames_to_who_takes_no_others() {
+    fn list_is_split_for_small_frame_clients() {
         for length in [4, 11, 64] {
             let accounts: Vec<String> = (0..3_000).map(|number| format!("{number:0length$}")).collect();
             let frames = sent(&accounts, Encoding::Thrift, SMALL_FRAME_BYTES);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_one_frame_to_all_others_and_none_where_it_is_empty() {
+    fn list_is_one_frame_for_other_clients_and_none_if_empty() {
         let accounts: Vec<String> = (0..100_000).map(|number| format!("{number:011}")).collect();
         for encoding in Encoding::ALL {
             assert_eq!(sent(&accounts, encoding, usize::MAX).len(), 1);

@@ -1,7 +1,7 @@
-//! Command 16: log in on this socket. Later frames wait until it is decided.
+//! Command 16: login. Later frames wait for its result.
 //!
-//! Clients in the field take an answer that says no for the last word: they log out, or end. A connection that is closed they
-//! open again by themselves. So only what the user can change is answered; what passes by itself ends the connection.
+//! Existing clients treat an error response as final, and log out or exit, but they reconnect after a close. So only
+//! errors that the user can fix get a response, and transient ones close the connection.
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -61,13 +61,13 @@ fn record(connection: &Connection, outcome: &'static str, begun: Instant) {
     );
 }
 
-/// This node leaves: the client finds another one, or this one when it is back.
+/// Closes the connection because this node is leaving. The client reconnects to another node, or to this one later.
 fn elsewhere(connection: &mut Connection, begun: Instant) {
     record(connection, "busy", begun);
     connection.out.close(CloseReason::Restart);
 }
 
-/// An answer goes out in the frame's own encoding: there is no login that fixed one.
+/// Responds in the frame's own encoding, because no login has chosen one.
 fn refused(connection: &mut Connection, refusal: Refusal, encoding: Encoding, begun: Instant) {
     let outcome = match refusal.code {
         ErrorCode::Overload => "busy",
@@ -113,12 +113,12 @@ fn accepted(
         },
     };
     edge.runtime.sessions.insert(id, Arc::clone(&connection.mailbox));
-    // Only now: a node that leaves finds the session, or is seen to leave here.
+    // Checked after registering, so that a drain either finds the session or is noticed here.
     if !edge.runtime.takes_logins() {
         live.forget(&edge);
         return elsewhere(connection, begun);
     }
-    // Likewise: whoever blocks the account sees the session, or is seen here.
+    // Likewise, a block either finds the session or is noticed here.
     if let Some(until_ms) = edge.service.accounts.block_news.until(&account, begun) {
         live.forget(&edge);
         return refused(connection, Error::Banned { until_ms }.into(), encoding, begun);

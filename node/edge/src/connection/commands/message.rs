@@ -17,7 +17,6 @@ use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
 use tokio::time::Instant;
 
-/// Takes a message.
 pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {
     let id = client_id(&message);
     let is_opted_in = connection.live.as_ref().is_some_and(|live| live.extensions);
@@ -89,18 +88,18 @@ fn relay(
     );
 }
 
-/// The id that the client gave a message; 0 is none.
+/// Returns the client's ID for a message. 0 means none.
 pub(super) fn client_id(message: &TimMessage) -> Option<i64> {
     message.id.filter(|id| *id != 0)
 }
 
-/// Says no to a message, naming it by the id of its client.
+/// Rejects a message, identified by its client ID.
 pub(super) fn refuse(connection: &mut Connection, tim_type: i8, id: Option<i64>, refusal: Refusal) {
     connection.edge.runtime.metrics.rejected_with(refusal.error_type);
     refusal.of_message(id).answer(connection, tim_type);
 }
 
-/// As much waits for the databases as may.
+/// Returns the error for a node whose limit on uncommitted bytes is reached.
 pub(super) fn no_room(edge: &Edge) -> Refusal {
     const KEY: &str = "limits.submitted_bytes_per_node_max";
     edge.runtime.metrics.limit_reached(KEY);
@@ -108,7 +107,7 @@ pub(super) fn no_room(edge: &Edge) -> Refusal {
     Refusal::overloaded(&format!("{KEY} is {most}, and the write queue is full"))
 }
 
-/// The root of a message's trace, if it is sampled.
+/// Returns the root span of a message's trace, if it is sampled.
 fn span(frame: Command, operation: Operation) -> Span {
     if matches!(frame, Command::Business | Command::Nodes) {
         return Span::none();
@@ -186,7 +185,7 @@ struct Admitted {
     trace: Option<TraceContext>,
 }
 
-/// Remembers what to answer, or refuses a draft that does not fit.
+/// Adds a draft to the pending queue, or rejects it if it does not fit.
 fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<Admitted> {
     let (live, submission) = (connection.live.as_mut()?, &draft.submission);
     let (tim_type, client_id, operation) = (frame.tim_type(), submission.client_id, submission.operation);

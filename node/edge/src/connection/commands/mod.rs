@@ -1,4 +1,4 @@
-//! What each frame of a client does. One file per command; what is not offered is answered, never passed over.
+//! Dispatches client frames, with one file per command. An unsupported command gets an error and is never ignored.
 
 mod big_data;
 mod business;
@@ -41,7 +41,7 @@ use tim_node_service::tim;
 use tim_wire::structs::message_kind;
 use tim_wire::{ClientFrame, ClientRequest, Command, TimAck};
 
-/// Handles one frame; frames of a connection come one after the other. `whole` is the frame with its first byte.
+/// Handles one frame. A connection's frames are handled in order. `whole` is the frame including its first byte.
 pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
     if connection.live.is_none() {
         return before_login(connection, frame);
@@ -52,7 +52,7 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
     }
 }
 
-/// Goes on with a frame that has waited for so many milliseconds, if it is its turn.
+/// Applies the rate limits to a frame that has waited `waited_ms`, and then handles, delays or rejects it.
 fn in_turn(connection: &mut Connection, frame: &ClientFrame, whole: Bytes, waited_ms: u64) {
     let (is_question, frame_bytes) = (throttle::is_question(frame), whole.len());
     match throttle::judge(connection, frame, &whole, waited_ms) {
@@ -73,7 +73,7 @@ fn in_turn(connection: &mut Connection, frame: &ClientFrame, whole: Bytes, waite
     connection.note_waiting(frame_bytes, is_question);
 }
 
-/// Does what a frame says, or begins to.
+/// Runs or starts a frame's command.
 fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
     match frame.command() {
         Some(Command::BigBinaryStream) => return big_data::begin(connection, whole),
@@ -82,7 +82,7 @@ fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
         }
         _ => {}
     }
-    // Whatever is in them.
+    // These are dispatched without decoding the payload.
     match frame.command() {
         Some(Command::Auth) => return logged_in_already(connection),
         None if frame.number == tim_wire::extension::COMMAND => return extension::begin(connection, frame),
@@ -109,8 +109,8 @@ fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
     }
 }
 
-/// Whether an answer, or a right, may depend on what the client did just before. Messages that are stored keep their order by
-/// themselves.
+/// Returns whether the request's result or permission may depend on the client's preceding messages. Stored messages
+/// are ordered by their lanes anyway.
 fn sees_what_was_done(request: &ClientRequest) -> bool {
     match request {
         ClientRequest::Message { message, .. } => {
@@ -125,10 +125,11 @@ fn sees_what_was_done(request: &ClientRequest) -> bool {
     }
 }
 
-/// Longest wait of a request for the messages before it. A database that fails keeps theirs back, while others go on.
+/// Longest wait of a request for the messages before it. A failed database holds its messages back, which must not
+/// block other requests.
 const OUTCOMES_LIMIT: Duration = Duration::from_secs(2);
 
-/// Goes on once everything has its outcome that the client has sent before; later frames wait as long.
+/// Calls `go_on` once all of the client's earlier messages have outcomes. Later frames wait too.
 fn after_outcomes(connection: &mut Connection, go_on: impl FnOnce(&mut Connection) + Send + 'static) {
     let settled = connection
         .live
@@ -149,8 +150,8 @@ fn logged_in_already(connection: &mut Connection) {
     }
 }
 
-/// What the client itself asks for shows how large a frame it takes. Messages are left out: they are many, and are not answered by long
-/// lists.
+/// Infers the client's frame size limit from its own requests. Messages are skipped, because they are frequent and
+/// never get long responses.
 fn learn(connection: &mut Connection, frame: &ClientFrame, request: &ClientRequest) {
     use ClientRequest::{Business, Nodes, PullMessages, VirtualRoom};
     if let (Business(_) | Nodes(_) | PullMessages(_) | VirtualRoom(_), Some(live)) =
@@ -160,11 +161,11 @@ fn learn(connection: &mut Connection, frame: &ClientFrame, request: &ClientReque
     }
 }
 
-/// Handles a message, or a subscription, that an administrator asks for in the name of a session: under its rates and
-/// rights, but it is no sign of life of the client, so it confirms nothing.
+/// Handles a message or subscription that an administrator sends as this session. The session's rate limits and
+/// permissions apply, but the frame is not client activity, so it confirms nothing.
 pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes) {
     let passes = |connection: &mut Connection| {
-        // Whoever asks for it is not the client, whose frames must not wait for it.
+        // Never delayed, because the client's own frames must not wait for an administrator's.
         matches!(
             throttle::judge(connection, frame, whole, u64::MAX / 2),
             Verdict::Passes
@@ -197,7 +198,7 @@ fn before_login(connection: &mut Connection, frame: &ClientFrame) {
     }
 }
 
-/// Any frame confirms the answers to the client's own messages before it.
+/// Records client activity. Any frame confirms the earlier responses to the client's own messages.
 pub(crate) fn seen(connection: &mut Connection) {
     let edge = Arc::clone(&connection.edge);
     if let Some(live) = &mut connection.live {

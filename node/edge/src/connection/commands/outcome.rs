@@ -1,4 +1,4 @@
-//! What became of a message or a notice: the echo, or an answer that says why not.
+//! Reports the outcome of a message or notice: an echo or an error.
 
 use super::rooms;
 use crate::connection::Connection;
@@ -13,10 +13,10 @@ use tim_node_service::Error;
 use tim_wire::structs::business;
 use tim_wire::{Command, TimAck};
 
-/// `TimAck.t` of a revoke or burn in a chat of two accounts.
+/// `TimAck.t` of a revoke or burn in a direct conversation.
 const IN_DIRECT_CHAT: i32 = 2;
 
-/// Tells the sender.
+/// Reports an outcome to its sender.
 pub(crate) fn outcome(
     connection: &mut Connection,
     key: MessageKey,
@@ -75,7 +75,7 @@ pub(crate) fn outcome(
     }
 }
 
-/// The echo is enough of an answer to a message; some operations have one of their own.
+/// Sends the acknowledgement of those operations that have one. For a message, the echo is enough.
 fn succeeded(connection: &mut Connection, pending: &Pending) {
     let (command, t, t2) = match pending.operation {
         Operation::Message
@@ -91,7 +91,7 @@ fn succeeded(connection: &mut Connection, pending: &Pending) {
         | Operation::System => return,
         Operation::RemoveFriend => (Command::Business, business::REMOVE_ROSTER, None),
         Operation::BlockAccount => (Command::Business, business::BLOCK_ROSTER, None),
-        // The second number tells chats of two from rooms.
+        // The second number distinguishes direct conversations from rooms.
         Operation::Revoke(target) => (Command::RevokeMessage, IN_DIRECT_CHAT, Some(target)),
         Operation::Burn(target) => (Command::BurnMessage, IN_DIRECT_CHAT, Some(target)),
         Operation::Room(operation) => return rooms::succeeded(connection, pending, operation),
@@ -132,8 +132,8 @@ pub(super) fn answer(connection: &mut Connection, mut pending: Pending, error: E
         .answer(connection, pending.tim_type);
 }
 
-/// Who is not a friend may not exist at all; clients know the two apart. Asked only now, so that messages between
-/// friends cost no question.
+/// Reports a rejection. Clients distinguish a non-friend from a nonexistent account, which is looked up only here, so
+/// that messages between friends cost no query.
 fn refused(connection: &mut Connection, pending: Pending, refusal: conversation::Refusal) {
     let error = Error::rejected(pending.operation, refusal);
     if refusal != conversation::Refusal::NotFriends {

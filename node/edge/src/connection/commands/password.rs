@@ -1,4 +1,4 @@
-//! Command 41, operation 21: another password.
+//! Command 41, operation 21: password change.
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -8,7 +8,6 @@ use tim_node_service::accounts::password_change::{Change, PasswordChange};
 use tim_wire::structs::business;
 use tim_wire::{Command, ErrorCode, TimAck, TimReq};
 
-/// Takes the old and the new one.
 pub(super) fn change(connection: &mut Connection, request: TimReq) {
     let Some(live) = &connection.live else { return };
     let (account, session) = (live.account.clone(), live.id);
@@ -32,13 +31,14 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
             Ok(PasswordChange::Changed) => {
                 let answer = TimAck {
                     t: Some(i64::from(business::MODIFY_AUTH)),
-                    // The reference names nobody here, and yet clients in the field read a name in every yes to this command.
+                    // Upstream tim sets no name here, but existing clients read one in every success response to this
+                    // command.
                     n: Some(account.as_str().to_owned()),
                     ..TimAck::success(Command::Business)
                 };
                 connection.acknowledge(&answer);
             }
-            // Two answers, as clients of the reference get them.
+            // Two responses, as in upstream tim.
             Ok(PasswordChange::WrongPassword) => {
                 Refusal::from(Error::WrongPassword).answer(connection, Command::Business.tim_type());
                 unchanged(connection);

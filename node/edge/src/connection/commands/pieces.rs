@@ -1,4 +1,4 @@
-//! Answers that are longer than one frame should be: cut into several, which go out as fast as the client reads them.
+//! Splits long responses into several frames, which are sent as fast as the client reads them.
 
 use crate::connection::{Connection, Continuation};
 use bytes::Bytes;
@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 use tim_wire::Encoding;
 use tim_wire::frame::SMALL_FRAME_BYTES;
 
-/// Browsers take any; fewer frames are less work for them.
+/// Browsers accept any size, and fewer frames are cheaper for them.
 const JSON_FRAME_BYTES: usize = 64 << 10;
 
-/// Bytes that one frame of a long answer should have.
+/// Returns the target frame size for a long response.
 pub(super) fn frame_bytes(encoding: Encoding) -> usize {
     match encoding {
         Encoding::Thrift => SMALL_FRAME_BYTES,
@@ -17,7 +17,7 @@ pub(super) fn frame_bytes(encoding: Encoding) -> usize {
     }
 }
 
-/// Cuts items into runs of so many bytes, in their order. One that is larger makes a run of its own.
+/// Splits items, in order, into runs of up to `bytes_max`. A larger item forms its own run.
 pub(super) fn runs<T>(items: Vec<T>, bytes_max: usize, bytes_of: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut runs: Vec<Vec<T>> = Vec::new();
     let mut bytes = 0;
@@ -37,7 +37,8 @@ pub(super) fn runs<T>(items: Vec<T>, bytes_max: usize, bytes_of: impl Fn(&T) -> 
     runs
 }
 
-/// Sends frames, then goes on. What the client has not read by then waits for that, and with it everything else that it wants.
+/// Sends the frames, and then calls `then`. If the client falls behind, the remaining frames and its later requests
+/// wait until it catches up.
 pub(super) fn send(connection: &mut Connection, mut frames: VecDeque<Bytes>, then: Continuation) {
     while !connection.out.is_behind() {
         match frames.pop_front() {

@@ -1,5 +1,5 @@
-//! Commands 19 and 91: presence. Passed on to who is online, not stored, not answered unless something is wrong, which with
-//! 91 does not pass by itself.
+//! Commands 19 and 91: presence. It is forwarded to online sessions and not stored. Only errors get a response, and for
+//! command 91 only permanent ones.
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -8,10 +8,10 @@ use tim_node_service::presence::Targets;
 use tim_node_service::tim;
 use tim_wire::{Command, ErrorCode, TimPresence};
 
-/// Most accounts that one presence names.
+/// Maximum targets of one presence message.
 const TARGETS_MAX: usize = 1_000;
 
-/// Takes a presence: for those it names, or of command 19 without names for all friends.
+/// Sends a presence to its targets or, for command 19 without targets, to all friends.
 pub(super) fn begin(connection: &mut Connection, command: Command, presence: TimPresence) {
     let targets = match targets(connection, command, &presence) {
         Ok(targets) => targets,
@@ -23,8 +23,8 @@ pub(super) fn begin(connection: &mut Connection, command: Command, presence: Tim
             let Err(refusal) = sent.map_err(Refusal::from) else {
                 return;
             };
-            // Who is online has been told. With this command clients greet every friend that comes, and some in the field end
-            // their process over a no: one that would pass by itself is not worth that.
+            // Online targets have been notified. Clients send this command to every friend that comes online, and some
+            // exit on an error, so a transient one is not reported.
             if command == Command::Presence && refusal.passes() {
                 return connection.edge.runtime.metrics.rejected_with(refusal.error_type);
             }
@@ -54,7 +54,7 @@ fn targets(connection: &Connection, command: Command, presence: &TimPresence) ->
         let detail = format!("presence.toList: {} accounts; at most {TARGETS_MAX}", named.len());
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
-    // Whom nobody can be is like whom nobody is.
+    // An invalid ID gets the same error as an unknown account.
     let accounts = named.into_iter().map(|node| {
         let account = tim::account(&connection.edge.runtime.ids, Some(node), "presence.to");
         account.map_err(|error| Refusal::from(error).with_code(ErrorCode::Account))

@@ -1,4 +1,4 @@
-//! Command 42: profiles; what is told about rooms is in [`super::room_info`].
+//! Command 42: profiles. Room details are in [`super::room_info`].
 
 use super::information::{self, Found, Subject};
 use super::room_info;
@@ -16,10 +16,10 @@ use tim_store::AccountRow;
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, ErrorCode, TimAck, TimNodes, TimUserBean};
 
-/// Accounts without a row that another system is asked for at once.
+/// Concurrent lookups in the external user database, for accounts without a local row.
 const ASKED_AT_ONCE: usize = 8;
 
-/// Takes a query or a change.
+/// Handles a query or an update.
 pub(super) fn begin(connection: &mut Connection, nodes: TimNodes) {
     let begun = match nodes.ntype {
         node_kind::USER_INFO => information::ask::<Profiles>(connection, nodes),
@@ -43,7 +43,7 @@ pub(super) fn begin(connection: &mut Connection, nodes: TimNodes) {
     }
 }
 
-/// Profiles of accounts; anybody may ask.
+/// Account profiles, which any client may query.
 struct Profiles;
 
 impl Subject for Profiles {
@@ -101,8 +101,8 @@ impl Subject for Profiles {
     }
 }
 
-/// An account that others may still see, though it has no profile: who was deleted, and users of another system who have never been
-/// here. webtim shows nothing of a page of messages until it has the profiles of all who wrote them, and asks twice a second until
+/// Returns a placeholder for a visible account without a profile: a deleted one, or an external user who has never
+/// logged in. webtim shows no page of messages until it has the profiles of all authors, and polls twice a second until
 /// then.
 fn without_profile(id: &AccountId) -> Found<TimUserBean> {
     Found {
@@ -112,7 +112,7 @@ fn without_profile(id: &AccountId) -> Found<TimUserBean> {
     }
 }
 
-/// Those of some accounts that another system has.
+/// Returns those of `ids` that exist in the external user database.
 async fn users_elsewhere(service: &Service, ids: Vec<AccountId>) -> Result<Vec<Found<TimUserBean>>, Error> {
     let ids = ids
         .into_iter()

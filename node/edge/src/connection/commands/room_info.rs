@@ -13,7 +13,7 @@ use tim_node_service::{Error, Service, tim};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, Encoding, TimNodes, TimRoomBean, WireStruct};
 
-/// The rooms among the asked ones that are there and have not ended.
+/// Rooms that exist and have not been cancelled.
 pub(super) struct Rooms;
 
 impl Subject for Rooms {
@@ -61,7 +61,7 @@ impl Subject for Rooms {
     }
 }
 
-/// An outsider learns that it can ask to join, and nothing else.
+/// A non-member learns only that it can request to join.
 fn private() -> TimRoomBean {
     TimRoomBean {
         gtype: Some(tim::PRIVATE_ROOM),
@@ -69,7 +69,7 @@ fn private() -> TimRoomBean {
     }
 }
 
-/// A room, as clients are told of it.
+/// Converts a room to its wire form.
 fn bean(room: &Room) -> TimRoomBean {
     let profile = room.profile.clone();
     let managers = room.managers.iter().map(|manager| manager.as_str().to_owned());
@@ -91,7 +91,7 @@ fn bean(room: &Room) -> TimRoomBean {
     }
 }
 
-/// Takes a change; the room's home judges it.
+/// Handles an update, which the room's home authorises.
 pub(super) fn change(connection: &mut Connection, nodes: TimNodes) {
     let mut given = nodes.roommap.unwrap_or_default().into_iter();
     let command = match (given.next(), given.next()) {

@@ -1,4 +1,4 @@
-//! Command 41, operations on rooms, and their answers.
+//! Command 41, operations on rooms, and their responses.
 
 use super::business::text;
 use super::message;
@@ -26,7 +26,6 @@ const OPERATIONS: [(RoomOperation, i32); 9] = [
     (RoomOperation::Cancel, business::CANCEL_ROOM),
 ];
 
-/// Takes a request.
 pub(super) fn begin(connection: &mut Connection, rtype: i32, request: TimReq) {
     let names = (request.node.clone(), request.node2.clone());
     let Some((operation, _)) = OPERATIONS.into_iter().find(|(_, number)| *number == rtype) else {
@@ -84,7 +83,7 @@ fn rtype_of(operation: RoomOperation) -> Option<i32> {
         .map(|(_, rtype)| rtype)
 }
 
-/// The operation succeeded: its answer, where the notice or the message is not answer enough.
+/// Sends the success response, for operations whose notice or message is not enough.
 pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operation: RoomOperation) {
     let room = pending.room.as_ref().map(|room| room.as_str().to_owned());
     let answer = match operation {
@@ -138,7 +137,7 @@ pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operatio
     connection.acknowledge(&answer);
 }
 
-/// The home, or a limit, said no.
+/// Reports a rejection by the home or by a limit.
 pub(super) fn failed(
     connection: &mut Connection,
     pending: &Pending,
@@ -160,7 +159,7 @@ pub(super) fn failed(
     }
 }
 
-/// Most operations say no twice, as with the reference: once with their names, and once bare.
+/// Most operations send two errors, as in upstream tim: one with the room and account, and one without.
 fn refuse(
     connection: &mut Connection,
     rtype: i32,

@@ -1,4 +1,4 @@
-//! Commands 94 and 97: pushes into virtual rooms. Not answered unless they are refused.
+//! Commands 94 and 97: pushes to virtual rooms. Only errors get a response.
 
 use super::virtual_room;
 use crate::connection::Connection;
@@ -9,7 +9,7 @@ use tim_node_runtime::streams::FRAME_BYTES_MAX;
 use tim_wire::frame::BigData;
 use tim_wire::{Command, ErrorCode, TimAck, TimStream};
 
-/// A push as a struct.
+/// Handles command 94.
 pub(super) fn push_struct(connection: &mut Connection, stream: TimStream) {
     let frame = Frame {
         id: id(),
@@ -19,7 +19,7 @@ pub(super) fn push_struct(connection: &mut Connection, stream: TimStream) {
     push(connection, &stream.v_node, "stream.VNode", frame);
 }
 
-/// A push as raw bytes.
+/// Handles command 97.
 pub(super) fn push_binary(connection: &mut Connection, big_data: BigData) {
     let frame = Frame {
         id: id(),

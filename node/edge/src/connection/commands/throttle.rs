@@ -1,4 +1,4 @@
-//! What is refused before anybody looks into it: commands that are switched off, and requests that come too fast.
+//! Rejects disabled commands and rate-limited requests before they are handled.
 
 use super::{big_data, extension, message};
 use crate::connection::Connection;
@@ -10,10 +10,11 @@ use tim_node_service::Error;
 use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, ClientRequest, Command};
 
-/// How long a question may wait for its turn, in milliseconds.
+/// How long a rate-limited query may be delayed before it is rejected.
 const TURN_LIMIT_MS: u64 = 2_000;
 
-/// What costs nothing, or ends a cost: confirmations, pings, and the login of who is logged in.
+/// Returns whether a frame is exempt from rate limits: confirmations, pings and repeated logins cost nothing or free
+/// resources.
 fn is_free(frame: &ClientFrame) -> bool {
     matches!(
         frame.command(),
@@ -21,8 +22,9 @@ fn is_free(frame: &ClientFrame) -> bool {
     )
 }
 
-/// What a client asks for and may never ask for again: webtim wants the history of all friends at once, and a chat whose answer is
-/// a refusal stays empty. Messages are refused at once, since their senders try again.
+/// Returns whether a frame is a query, which is delayed at the rate limit because clients may never retry it. webtim
+/// requests the history of all friends at once, and a chat whose request is rejected stays empty. Messages are rejected
+/// at once, because their senders retry.
 pub(super) fn is_question(frame: &ClientFrame) -> bool {
     use Command::{BroadcastPresence, Business, Nodes, OfflineMessages, Presence, PullMessages, VirtualRoom};
     frame.number == EXTENSION
@@ -40,16 +42,16 @@ pub(super) fn is_question(frame: &ClientFrame) -> bool {
         )
 }
 
-/// How a frame of a session goes on.
+/// The rate limiter's decision on a frame.
 pub(super) enum Verdict {
     Passes,
-    /// After so many milliseconds it is looked at again; later frames of its connection wait as long.
+    /// Check again after this many milliseconds. The connection's later frames wait too.
     Waits(u64),
-    /// It is answered.
+    /// The error has been sent.
     Refused,
 }
 
-/// Judges a frame that has waited for so many milliseconds; answers it if it is refused.
+/// Checks a frame that has waited `waited_ms`, and sends the error if it is rejected.
 pub(super) fn judge(
     connection: &mut Connection,
     frame: &ClientFrame,
@@ -83,8 +85,8 @@ pub(super) fn judge(
     }
 }
 
-/// A large message may have to wait until something has been asked about it, and then takes memory like what waits for the databases.
-/// Live streams never do, and questions count elsewhere.
+/// Rejects a large message at the node's limit on uncommitted bytes, because it holds memory while it waits for a
+/// lookup. Live streams never wait, and queries count against another limit.
 fn no_room(connection: &Connection, frame: &ClientFrame, whole: &Bytes) -> Option<Refusal> {
     let live = connection.live.as_ref()?;
     let is_live = matches!(frame.command(), Some(Command::Stream | Command::BigBinaryStream));
@@ -106,7 +108,7 @@ fn too_fast(connection: &mut Connection) -> Option<(TooFast, Refusal)> {
     Some((too_fast, Error::RateLimited { limit, wait_ms }.into()))
 }
 
-/// A message is named by its client's id, and of a big-data frame the rest is passed over.
+/// Sends the error. A message is identified by its client ID, and the rest of a big-data frame is skipped.
 fn answer(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes, refusal: Refusal) {
     if frame.number == EXTENSION {
         return extension::refuse(connection, frame, refusal);

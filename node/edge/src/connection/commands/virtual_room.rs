@@ -1,4 +1,4 @@
-//! Command 22: virtual rooms and who gets what is pushed into them.
+//! Command 22: virtual rooms and their subscriptions.
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -9,15 +9,15 @@ use tim_node_service::tim;
 use tim_wire::structs::virtual_room as rtype;
 use tim_wire::{Command, ErrorCode, TimAck, TimReq};
 
-/// An operation that may be tried, as far as its frame tells.
+/// An operation whose frame is valid.
 struct Checked {
     room: VirtualRoomId,
     operation: Operation,
-    /// What a success answers: the room, or the account whose right was changed.
+    /// The name in the success response: the room, or the account whose permission was changed.
     names: String,
 }
 
-/// Takes a request; later frames of the connection wait until it is answered.
+/// Handles a request. The connection's later frames wait for its response.
 pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     let number = request.rtype.unwrap_or_default();
     let (checked, session) = match (check(connection, request, number), &connection.live) {
@@ -84,7 +84,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
     })
 }
 
-/// A virtual-room id that is at least well-formed.
+/// Parses a virtual room ID.
 pub(super) fn room(
     connection: &Connection,
     node: Option<&str>,
@@ -106,7 +106,7 @@ pub(super) fn room(
         })
 }
 
-/// All that is wrong with a request is 4104 here, ids of accounts too.
+/// Parses the request's account. This command reports every invalid field as error 4104, including account IDs.
 fn account(connection: &Connection, request: &TimReq) -> Result<AccountId, Refusal> {
     tim::account(
         &connection.edge.runtime.ids,
