@@ -1,4 +1,4 @@
-//! What callers of the two older interfaces are told: the same answers, for which each interface has a struct of its own.
+//! The responses of the tim 2.0 and 2.1 admin APIs. Each API encodes them in its own struct.
 
 use crate::problem::Problem;
 use std::fmt::Display;
@@ -6,20 +6,19 @@ use tim_core::id::AccountId;
 use tim_wire::server_api::AdmAck;
 use tim_wire::{Command, ErrorCode, LoginToken, TimAck};
 
-/// An answer that is no list.
+/// A response that is not a list.
 #[derive(Debug)]
 pub(super) enum Ack {
-    /// It is done, or so.
+    /// Success, or a positive answer.
     Done,
-    /// It is done, to whatever has this id or name.
+    /// Success, with the ID or name of its subject.
     Named(String),
     /// A login token of an account.
     Token(AccountId, LoginToken),
-    /// Name and password are nobody's.
+    /// The name and password match no account.
     WrongPassword,
-    /// It is not so.
+    /// A negative answer.
     No,
-    /// It is not done.
     Refused(ErrorCode, String),
 }
 
@@ -28,16 +27,16 @@ impl Ack {
         Self::Named(name.to_owned())
     }
 
-    /// So many accounts were to be told something; those that were not, and why. A repetition with the same `message.id`
-    /// doubles nothing.
+    /// Summarises a message to `count` accounts, of which `untold` failed. A retry with the same `message.id` creates
+    /// no duplicates.
     pub(super) fn of_untold(count: usize, untold: &[(AccountId, Problem)]) -> Self {
         Self::of_each(count, untold, "told")
     }
 
-    /// Something was to be done with each of so many accounts, which then are called `done`; those with which it was
-    /// not, and why.
+    /// Summarises an operation on `count` accounts, of which `left` failed. `done` is the participle for the error
+    /// text.
     pub(super) fn of_each(count: usize, left: &[(impl Display, Problem)], done: &str) -> Self {
-        // There is a place for one. What may work a moment later has the higher status, and must not be overlooked.
+        // Only one error fits. Transient errors have the higher status, and the caller must see them to retry.
         let told = left.iter().max_by_key(|(_, problem)| problem.status());
         let Some((account, problem)) = told else {
             return Self::Done;
@@ -67,7 +66,7 @@ impl From<Ack> for AdmAck {
         let refused = |code: ErrorCode, text: Option<String>| Self {
             ok: Some(false),
             errcode: Some(code.number()),
-            // The struct has no other place for words, and who succeeded finds an id there.
+            // The struct has no other field for text. On success it holds an ID.
             n2: text,
             ..Self::default()
         };

@@ -1,4 +1,4 @@
-//! What bounds every call of administrators: how many at once, how long, how large.
+//! Limits on the concurrency, duration and size of admin calls.
 
 use crate::access::AdminState;
 use crate::problem::Problem;
@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use std::time::Duration;
 use tim_catalogue::{administration as causes, node as node_causes};
 
-/// Serves a request if there is a place for it, and for as long as it may take.
+/// Serves a request within the timeout, or rejects it if no permit is free.
 pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
     let served = in_time(&state, async {
         let bot = state.access.bot_credential(request.headers());
@@ -22,8 +22,8 @@ pub(super) async fn within(State(state): State<AdminState>, request: Request, ne
     served.await.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// The same for backends of tim 2.0, which never ask twice: a request waits for its place. When a node restarts, they ask for tokens
-/// for all its users at once, and who gets none is logged out.
+/// Like [`within`], but waits for a permit, because tim 2.0 backends never retry. When a node restarts, they request
+/// tokens for all its users at once, and a user who gets none is logged out.
 pub(super) async fn in_turn(state: &AdminState, request: Request, next: Next) -> Result<Response, Problem> {
     in_time(state, async {
         let _place = match state.access.places.try_acquire() {
@@ -63,7 +63,7 @@ fn too_many() -> Problem {
     )
 }
 
-/// The body of a request, if it is not too large.
+/// Reads a request body, up to `admin.body_bytes_max`.
 pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
     let most = state.access.config().body_bytes_max as usize;
     axum::body::to_bytes(body, most).await.map_err(|_| {

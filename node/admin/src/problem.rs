@@ -1,5 +1,4 @@
-//! Why a call of an administrator is refused, as it is told: a problem document (RFC 9457) with our code, the field and
-//! what to do.
+//! Errors of the admin APIs, as problem documents (RFC 9457) with the error code, the field and the remedy.
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -10,13 +9,13 @@ use tim_node_service::{AttachmentError, Error, tim};
 use tim_wire::ErrorCode;
 use utoipa::ToSchema;
 
-/// A refusal. Nothing was changed, unless its code says otherwise.
+/// A failed call. Nothing was changed, unless its code states otherwise.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Problem {
     status: StatusCode,
     report: Report,
     field: Option<String>,
-    /// What clients of the wire protocol are told, where the status does not say enough.
+    /// The code for the tim APIs, if it does not follow from the HTTP status.
     wire: Option<ErrorCode>,
 }
 
@@ -53,12 +52,12 @@ impl Problem {
         }
     }
 
-    /// A field or parameter holds what it must not.
+    /// A field or parameter is invalid.
     pub(super) fn field(field: &str, observed: &str) -> Self {
         Self::invalid(&causes::INVALID_REQUEST, field, observed)
     }
 
-    /// A field or parameter is wrong in a way that has a cause of its own.
+    /// A field or parameter is invalid, with a specific cause.
     pub(super) fn invalid(cause: &'static Cause, field: &str, observed: &str) -> Self {
         let observed = format!("{field}: {observed}");
         Self {
@@ -88,17 +87,17 @@ impl Problem {
         }
     }
 
-    /// A database cannot do it now.
+    /// A database is unavailable.
     pub(super) fn database(report: Report) -> Self {
         Self::of(StatusCode::SERVICE_UNAVAILABLE, report)
     }
 
-    /// The cause as telemetry counts it.
+    /// Returns the cause's name in telemetry.
     pub(super) fn name(&self) -> &'static str {
         self.report.cause().name
     }
 
-    /// The code that clients of 2.0 know, and a text.
+    /// Returns the error code and text for the tim APIs.
     pub(super) fn wire(&self) -> (ErrorCode, String) {
         let code = self.wire.unwrap_or_else(|| self.code_of_status());
         (code, self.report.to_string())
@@ -122,7 +121,7 @@ impl Problem {
         self
     }
 
-    /// Our code, and what was observed.
+    /// Returns the catalogue code and the details.
     pub(super) fn told(&self) -> (&'static str, &str) {
         (self.report.cause().code, self.report.observed())
     }
@@ -190,7 +189,7 @@ impl From<Error> for Problem {
     }
 }
 
-/// What a field of the client protocol is called here.
+/// Maps a field name of the client protocol to its name in this API.
 fn request_field(path: &str) -> &str {
     match path {
         "auth.pwd" => "password",
@@ -201,7 +200,7 @@ fn request_field(path: &str) -> &str {
     }
 }
 
-/// A name that is none of those there are, with the nearest of them.
+/// Returns the error for an unknown name, which suggests the most similar known one.
 pub(super) fn unknown<'name>(name: &str, known: impl Iterator<Item = &'name String>) -> Problem {
     let nearest = known
         .max_by(|one, other| strsim::jaro_winkler(one, name).total_cmp(&strsim::jaro_winkler(other, name)));
@@ -237,7 +236,7 @@ mod tests {
     use tim_catalogue::node::OVERLOADED;
 
     #[test]
-    fn refusals_of_clients_name_the_field_as_it_is_called_here() {
+    fn client_errors_use_admin_api_field_names() {
         let refusal = Error::Invalid("auth.pwd: 0 bytes; 1 to 256 are needed".to_owned());
         let problem = Problem::from(refusal);
         assert_eq!(problem.field.as_deref(), Some("password"));
@@ -259,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_told_with_the_nearest() {
+    fn unknown_field_error_suggests_the_nearest_name() {
         let known = ["name".to_owned(), "password".to_owned()];
         let problem = unknown("pasword", known.iter());
         let text = problem.report.to_string();

@@ -1,8 +1,8 @@
-//! The administrators' WebSocket of tim 2.1 (section 19.3 of the wire protocol): console users are told of accounts that
-//! come and go in the whole cluster, and push into virtual rooms.
+//! The admin WebSocket of tim 2.1 (section 19.3 of the wire protocol). Console users receive the cluster's presence
+//! events, and push to virtual rooms.
 //!
-//! One frame after the other, in the task of the connection. What is to be told waits in a bounded queue of its own; who
-//! is further behind is closed, and nobody else waits for it.
+//! The connection's task handles frames in order. Events wait in a bounded queue per connection, and a connection that
+//! falls further behind is closed, so that it delays no other.
 
 use crate::access::{AdminState, Concerned, Credential, Interface, Observed, address};
 use crate::problem::Problem;
@@ -30,17 +30,17 @@ use tim_wire::{Encoding, ErrorCode, WireStruct};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
 
-/// How long somebody may take to say who it is.
+/// Timeout for authentication.
 const LOGIN_LIMIT: Duration = Duration::from_secs(10);
-/// How long a frame may take to be taken.
+/// Timeout for writing a frame.
 const SEND_LIMIT: Duration = Duration::from_secs(10);
-/// How long somebody whose frame cannot be read has for reading why.
+/// How long a client whose input is unreadable gets to read the close reason.
 const UNREADABLE_LINGER: Duration = Duration::from_millis(500);
-/// Accounts in whose names one connection pushes.
+/// Maximum accounts on whose behalf one connection pushes.
 const PUSHERS_MAX: usize = 256;
-/// Accounts and rooms of which it is remembered that the log has them; of more it has them again.
+/// Maximum cached pairs of account and room that are already in the audit log. Beyond this, pairs are logged again.
 const AUDITED_MAX: usize = 1_024;
-/// `subType`: who comes and goes.
+/// The `subType` for presence events.
 const ONLINE: i8 = 1;
 /// `AdmSubOnlineBean.status`.
 const HAS_COME: i8 = 1;
@@ -51,7 +51,7 @@ const POLICY: u16 = 1008;
 const TOO_LARGE: u16 = 1009;
 const TOO_SLOW: u16 = 1013;
 
-/// Takes a connection, if the cluster offers this at all and there is room.
+/// Upgrades a connection, if this API is enabled and a permit is free.
 pub(super) async fn upgrade(State(state): State<AdminState>, request: Request) -> Response {
     if !state.access.config().tim_2_1_websocket {
         let observed = "the tim 2.1 admin WebSocket is disabled (admin.tim_2_1_websocket)";
@@ -80,7 +80,7 @@ async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Pr
         Ok(upgrade) => upgrade,
         Err(refused) => return Ok(refused.into_response()),
     };
-    // As much as clients may push.
+    // The same frame limit as for clients.
     let most = service.runtime.config.limits.frame_bytes_max as usize;
     Ok(upgrade
         .max_frame_size(most)
@@ -91,25 +91,25 @@ async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Pr
         }))
 }
 
-/// A connection.
+/// The state of one connection.
 struct Talk {
     state: AdminState,
     service: Arc<Service>,
     from: IpAddr,
-    /// What streams know it by: one number for each account in whose name it pushes, as rights are looked up once per
-    /// pusher and room.
+    /// A stream session ID for each account that it pushes for, because permissions are looked up once per publisher
+    /// and room.
     guests: HashMap<AccountId, SessionId>,
     mailbox: Arc<Mailbox>,
     begun: Instant,
-    /// The console user, once it has given its password.
+    /// The console user, once authenticated.
     name: Option<String>,
     credential: Option<Credential>,
-    /// Who has pushed into which room: told once, as frames are many.
+    /// The accounts and rooms already in the audit log. Frames are too frequent to log each one.
     audited: HashSet<(AccountId, VirtualRoomId)>,
     watcher: Option<Watcher>,
 }
 
-/// What happens next to a connection.
+/// The next event on a connection.
 enum Happened {
     Frame(Option<Result<Message, axum::Error>>),
     News(Option<News>),
@@ -117,7 +117,7 @@ enum Happened {
     TooLate,
 }
 
-/// The connection ends, with a close code where there is somebody to tell.
+/// Ends the connection, with a close code and reason if the client can still receive them.
 struct End(Option<(u16, &'static str)>);
 
 impl Talk {
@@ -150,7 +150,7 @@ impl Talk {
             };
             let _ = tokio::time::timeout(SEND_LIMIT, socket.send(Message::Close(Some(close)))).await;
             if code == TOO_LARGE {
-                // What is still unread would reset the connection, and with it what the administrator is told.
+                // Closing with unread input resets the connection, which would discard the close reason.
                 tokio::time::sleep(UNREADABLE_LINGER).await;
             }
         }
@@ -211,7 +211,7 @@ impl Talk {
             Happened::Frame(Some(Ok(Message::Binary(frame)))) => Box::pin(self.frame(socket, frame)).await,
             Happened::Frame(Some(Err(error))) => Err(End(unreadable(error))),
             Happened::Frame(Some(Ok(Message::Close(_))) | None) => Err(End(None)),
-            // What is no frame of this protocol is passed over.
+            // Other WebSocket messages are ignored.
             Happened::Frame(Some(Ok(_))) => Ok(()),
         }
     }
@@ -278,7 +278,7 @@ impl Talk {
         }
     }
 
-    /// What streams know an account by that pushes through this connection.
+    /// Returns the stream session ID of an account that pushes through this connection.
     fn guest(&mut self, account: &AccountId) -> Result<SessionId, ErrorCode> {
         if let Some(guest) = self.guests.get(account) {
             return Ok(*guest);
@@ -334,7 +334,7 @@ impl Talk {
     }
 }
 
-/// What an administrator is told whose frame cannot be read.
+/// Returns the close code and reason for a read error.
 fn unreadable(error: axum::Error) -> Option<(u16, &'static str)> {
     let error = error.into_inner();
     match error.downcast_ref::<tungstenite::Error>()? {
@@ -363,7 +363,7 @@ fn told(news: &News) -> Bytes {
     .to_bytes()
 }
 
-/// Writes a frame; the connection ends when it is not taken.
+/// Writes a frame. A failure or timeout ends the connection.
 async fn send(socket: &mut WebSocket, frame: Bytes) -> Result<(), End> {
     match tokio::time::timeout(SEND_LIMIT, socket.send(Message::Binary(frame))).await {
         Ok(Ok(())) => Ok(()),

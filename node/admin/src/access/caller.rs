@@ -1,4 +1,4 @@
-//! Who calls: an extractor that refuses before anything else of the request is read, and the audit of what it does.
+//! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its calls.
 
 use super::{Concerned, Interface, Observed};
 use crate::access::AdminState;
@@ -21,13 +21,13 @@ pub(crate) trait Needs {
     const ROLE: Role;
 }
 
-/// Needs [`Role::Read`].
+/// Requires [`Role::Read`].
 #[derive(Debug)]
 pub(crate) struct Read;
-/// Needs [`Role::Operate`].
+/// Requires [`Role::Operate`].
 #[derive(Debug)]
 pub(crate) struct Operate;
-/// Needs [`Role::Admin`].
+/// Requires [`Role::Admin`].
 #[derive(Debug)]
 pub(crate) struct Admin;
 
@@ -41,13 +41,12 @@ impl Needs for Admin {
     const ROLE: Role = Role::Admin;
 }
 
-/// Somebody who may do what needs the role.
+/// An authenticated caller that has at least the role `N`.
 #[derive(Debug)]
 pub(crate) struct Caller<N> {
-    /// Whose token it is.
+    /// The name of its token or console user.
     name: String,
     role: Role,
-    /// The node, which is there once somebody may call.
     pub(crate) service: Arc<Service>,
     interface: Interface,
     needs: PhantomData<N>,
@@ -83,7 +82,7 @@ pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// The node, once its parts are there.
+/// Returns the service layer, or an error while the node is starting.
 pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
     let service = state.service.get().cloned().ok_or_else(|| {
         let observed = "the service is starting; see /readyz";
@@ -100,7 +99,7 @@ pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
     Ok(service)
 }
 
-/// Where a request comes from.
+/// Returns the client address of a request.
 pub(crate) fn address(parts: &Parts) -> Result<IpAddr, Problem> {
     let arrival = parts.extensions.get::<Arrival>();
     arrival.map(|arrival| arrival.remote.ip()).ok_or_else(|| {
@@ -134,7 +133,7 @@ impl Caller<Admin> {
         }
     }
 
-    /// A console user who has given its password.
+    /// A console user whose password has been verified.
     pub(crate) fn console_user(name: &str, service: Arc<Service>, interface: Interface) -> Self {
         Self {
             name: name.to_owned(),
@@ -169,7 +168,7 @@ impl<N> Caller<N> {
         )
     }
 
-    /// Does what changes nothing.
+    /// Runs a read-only operation.
     pub(crate) async fn read<T>(
         &self,
         operation: &'static str,
@@ -181,8 +180,8 @@ impl<N> Caller<N> {
         outcome
     }
 
-    /// Does what changes something, and says so in the log. It runs to its end, and is told of, also when the caller is
-    /// gone or has waited long enough.
+    /// Runs a modifying operation, and writes it to the audit log. It completes and is logged even if the caller
+    /// disconnects or times out.
     pub(crate) async fn change<T: Send + 'static>(
         &self,
         operation: &'static str,
@@ -193,7 +192,8 @@ impl<N> Caller<N> {
             .await
     }
 
-    /// The same where it is only known behind it what was made.
+    /// Like [`Self::change`], for an operation whose subject is known only from its result. `name_it` adds it to the
+    /// log entry.
     pub(crate) async fn make<T: Send + 'static>(
         &self,
         operation: &'static str,

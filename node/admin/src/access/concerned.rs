@@ -1,13 +1,13 @@
-//! Whom and what an administrator's call concerns, as the log tells it: by hashes, since names stay out of it. One account or
+//! The subjects of an admin call, for the audit log. They are hashed to keep names out of the log, and an account or
 //! room has the same hash in every line.
 
 use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;
 
-/// Accounts in one line; a call about more has several.
+/// Maximum accounts per log line. A call with more logs several lines.
 const ACCOUNTS_PER_LINE: usize = 50;
 
-/// What a call is about.
+/// The accounts, room and connection that a call concerns.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Concerned {
     accounts: Vec<u64>,
@@ -16,26 +16,26 @@ pub(crate) struct Concerned {
 }
 
 impl Concerned {
-    /// Also this account. Both forms of an address get the hash of its ID.
+    /// Adds an account. Both forms of an address get the hash of its ID.
     pub(crate) fn account(mut self, account: &str) -> Self {
         let account = tim_address::to_account(account).unwrap_or(account.into());
         self.accounts.push(hash(account.as_bytes()));
         self
     }
 
-    /// In this room, virtual or not.
+    /// Sets the room or virtual room.
     pub(crate) fn room(mut self, room: &str) -> Self {
         self.room = Some(hash(room.as_bytes()));
         self
     }
 
-    /// This connection; its node logs whose it is.
+    /// Sets the connection. The node that holds it logs its account.
     pub(crate) fn connection(mut self, connection: SessionId) -> Self {
         self.connection = Some(connection);
         self
     }
 
-    /// Writes what somebody has done, or tried to do.
+    /// Logs an operation and its result.
     pub(crate) fn log(&self, administrator: &str, operation: &'static str, result: &'static str) {
         let room_hash = self.room.map(text);
         let connection = self.connection.map(|connection| format!("{:x}", connection.0));

@@ -1,17 +1,17 @@
-//! Console users, who send their password with every call: only the first call costs a hash.
+//! Console users, who send their password with every call. Only the first call costs a password hash.
 
 use aws_lc_rs::hmac;
 use std::sync::OnceLock;
 
-/// A console user, and what its password is known by once it was seen to fit. That goes with the user: a file that changes
-/// makes new ones.
+/// A console user, and the HMAC of its password once that has been verified. A changed file creates new users, which
+/// clears the HMAC.
 #[derive(Debug)]
 pub(super) struct User {
     pub(super) configured: tim_config::ConsoleUser,
     verified: OnceLock<hmac::Tag>,
 }
 
-/// What was verified makes no difference.
+/// Ignores the cached HMAC.
 impl PartialEq for User {
     fn eq(&self, other: &Self) -> bool {
         self.configured == other.configured
@@ -30,20 +30,20 @@ impl From<tim_config::ConsoleUser> for User {
 }
 
 impl User {
-    /// Whether this very password was seen to fit before.
+    /// Returns whether this password has been verified before.
     pub(super) fn is_known_by(&self, key: &hmac::Key, password: &str) -> bool {
         let tag = self.verified.get();
         tag.is_some_and(|tag| hmac::verify(key, password.as_bytes(), tag.as_ref()).is_ok())
     }
 
-    /// Whether its password was seen, so that any other is wrong.
+    /// Returns whether a password has been verified, in which case any other is wrong.
     pub(super) fn is_verified(&self) -> bool {
         self.verified.get().is_some()
     }
 
-    /// It was seen to fit.
+    /// Caches a verified password.
     pub(super) fn fits(&self, key: &hmac::Key, password: &str) {
-        // Of two calls at once one is enough: there is only one password that fits.
+        // Concurrent calls set the same value, because only one password is correct.
         let _ = self.verified.set(hmac::sign(key, password.as_bytes()));
     }
 }
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_password_that_was_verified_is_known_and_only_to_this_user() {
+    fn cache_holds_only_this_users_verified_password() {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &[7; 32]);
         let configured = tim_config::ConsoleUser {
             name: "console".to_owned(),

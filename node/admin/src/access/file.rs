@@ -1,4 +1,4 @@
-//! The files that name administrators, followed while the node runs.
+//! Loads and reloads the files with admin credentials.
 
 use super::{Access, Known, Token};
 use sha2::{Digest as _, Sha256};
@@ -12,13 +12,13 @@ use tim_config::{Administrators, FIRST_ADMINISTRATOR, Role};
 use tim_node_runtime::board::{Board, Effect, Place};
 use zeroize::Zeroizing;
 
-/// Largest file of administrators.
+/// Maximum size of a credentials file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Characters of a token that somebody may have chosen: too many to be guessed at the rate of wrong ones, few enough for a
-/// header.
+/// Allowed length of the bootstrap token, which may be chosen by hand: too long to guess at the rate limit for
+/// failures, and short enough for a header.
 const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
-/// Everybody as configuration and file say now. A file that cannot be used lets nobody in that only it names.
+/// Reads all credentials from the configuration and the files. An unusable file contributes none.
 pub(super) fn known(config: &tim_config::Admin) -> Known {
     let configured = Administrators {
         tokens: config.tokens.clone(),
@@ -48,7 +48,7 @@ fn read(path: &Path) -> Result<Administrators, Report> {
     Administrators::parse(&text, &path.display().to_string()).map_err(|error| error.report().clone())
 }
 
-/// The token that was made with the cluster; none where there is no file, or nothing in it.
+/// Reads the bootstrap token, which was created with the cluster. Returns `None` if the file is absent or empty.
 fn first_token(path: &Path) -> Result<Option<Token>, Report> {
     let key = "admin.first_token_file";
     let text = match text(path) {
@@ -90,14 +90,14 @@ fn unreadable(path: &Path, key: &str, reason: &str) -> Report {
 }
 
 impl Access {
-    /// Looks at the files again and again, until the process ends.
+    /// Reloads the files periodically until the process ends.
     #[crate::boxed]
     pub async fn follow(self: Arc<Self>, interval: Duration, board: Arc<Board>) {
         loop {
             self.tell(&board);
             tokio::time::sleep(interval).await;
             let config = self.config.clone();
-            // A file may lie on a disk that does not answer.
+            // Reading may block on an unresponsive disk.
             let Ok(known) = tokio::task::spawn_blocking(move || known(&config)).await else {
                 continue;
             };
@@ -124,7 +124,7 @@ mod tests {
     use tim_config::Role;
 
     #[test]
-    fn a_file_that_cannot_be_used_lets_nobody_in_that_only_it_names() {
+    fn unusable_file_contributes_no_credentials() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens.toml");
         let mut config = tim_config::Admin {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_that_was_made_with_the_cluster_is_an_administrators() {
+    fn bootstrap_token_has_the_admin_role() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         let config = tim_config::Admin {

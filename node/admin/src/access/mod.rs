@@ -1,5 +1,5 @@
-//! Who may call the administrators' interfaces: tokens and console users of the configuration and of a file of their own, and
-//! whoever has the token that was made with the cluster.
+//! Authentication for the admin APIs: the tokens and console users in the configuration and in the tokens file, and the
+//! cluster's bootstrap token.
 
 mod actor;
 mod caller;
@@ -33,14 +33,14 @@ use tim_node_service::address_rate::AddressRate;
 use tim_node_service::{Error, Service};
 use tokio::sync::Semaphore;
 
-/// Bytes of a token that are left to chance.
+/// Random bytes in a token.
 const TOKEN_BYTES: usize = 32;
-/// Requests that may wait for a place: a request that waits holds little more than its connection.
+/// Maximum requests that wait for a permit. A waiting request holds little more than its connection.
 const WAITING_MAX: usize = 4_096;
-/// Bytes of the key of what passwords are known by.
+/// Size of the HMAC key for verified passwords.
 const TAG_KEY_BYTES: usize = 32;
 
-/// A token that is known by its hash.
+/// A token, stored as its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Token {
     name: String,
@@ -48,12 +48,12 @@ struct Token {
     sha256: [u8; 32],
 }
 
-/// Everybody who may call.
+/// All configured credentials.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Known {
     tokens: Vec<Token>,
     users: Vec<User>,
-    /// Why a file cannot be used.
+    /// Why a credentials file is unusable.
     trouble: Option<Report>,
 }
 
@@ -65,34 +65,34 @@ pub(super) enum Credential {
     User(tim_config::ConsoleUser),
 }
 
-/// The door to the administrators' interfaces.
+/// The credentials and concurrency limits of the admin APIs.
 #[derive(Debug)]
 pub struct Access {
     config: tim_config::Admin,
     known: ArcSwap<Known>,
-    /// Of this process alone: what console users' passwords are known by.
+    /// The HMAC key for verified console passwords. It is local to this process.
     password_tags: hmac::Key,
     failures: AddressRate,
-    /// Places for requests that are served at once.
+    /// Permits for concurrent requests.
     pub(super) places: Semaphore,
     /// Bots may take half of those, so that they cannot lock administrators out.
     pub(super) bot_places: Semaphore,
-    /// Requests that may wait for one of these, where they may.
+    /// Permits for requests that wait for one of those, in the APIs that queue.
     pub(super) waiting: Semaphore,
-    /// Places for WebSockets.
+    /// Permits for WebSockets.
     pub(super) sockets: Arc<Semaphore>,
 }
 
-/// A new token and the lines for the file.
+/// A new token and its entry for the tokens file.
 #[derive(Debug)]
 pub struct NewToken {
-    /// Told once, and stored nowhere.
+    /// Shown once and never stored.
     pub token: String,
-    /// What belongs into the file.
+    /// The entry for the tokens file.
     pub lines: String,
 }
 
-/// Makes a token.
+/// Generates a token.
 pub fn new_token(name: &str, role: Role) -> NewToken {
     let random: [u8; TOKEN_BYTES] = random::bytes();
     let text = URL_SAFE_NO_PAD.encode(random);
@@ -108,15 +108,15 @@ pub fn new_token(name: &str, role: Role) -> NewToken {
     }
 }
 
-/// Whether a token has the form of those that are made, here and with each cluster: the prefix and so many random bytes.
-/// Any other was chosen by somebody, perhaps from words.
+/// Returns whether a token has the generated form: the prefix and [`TOKEN_BYTES`] random bytes. Any other was chosen by
+/// hand and may be guessable.
 fn is_random(token: &str) -> bool {
     let text = token.strip_prefix(ADMIN_TOKEN_PREFIX);
     let random = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
     random.is_some_and(|random| random.len() == TOKEN_BYTES)
 }
 
-/// The bytes of a hash that was checked to be one.
+/// Decodes a hexadecimal SHA-256 hash.
 fn digest(hexadecimal: &str) -> Option<[u8; 32]> {
     let mut digest = [0; 32];
     let pairs = hexadecimal.as_bytes().chunks_exact(2);
@@ -146,7 +146,7 @@ impl Known {
         }
     }
 
-    /// Whose token it is. All are looked at, and each for the same time.
+    /// Returns a token's name and role. Compares it with every token, in constant time.
     fn by_token(&self, presented: &str) -> Option<(String, Role)> {
         let presented = Sha256::digest(presented.as_bytes());
         let mut found = None;
@@ -173,7 +173,7 @@ fn wrong(observed: &str) -> Problem {
 }
 
 impl Access {
-    /// Reads the file for the first time.
+    /// Loads the credentials for the first time.
     pub fn new(config: &tim_config::Admin) -> Self {
         let per_minute = config.failed_authentications_per_address_per_minute;
         let key = "admin.failed_authentications_per_address_per_minute";
@@ -211,7 +211,7 @@ impl Access {
         token.filter(|token| self.known.load().by_token(token).is_none())
     }
 
-    /// Who presents a token.
+    /// Authenticates a token.
     fn by_token(
         &self,
         service: &Service,
@@ -242,9 +242,8 @@ impl Access {
         Err(wrong("unknown token"))
     }
 
-    /// Whether the right token gets in now. A random one does however many wrong ones come from its address: many callers
-    /// may share that, and nobody guesses so many bits. One that was chosen does not while wrong ones are told to wait, or
-    /// that would slow nobody who guesses.
+    /// Applies the address's failure limit to a correct token. A random token is exempt, because it cannot be guessed
+    /// and many callers may share an address. A hand-chosen one is not, or the limit would not slow down guessing.
     fn may_be_right(&self, service: &Service, token: &str, from: IpAddr) -> Result<(), Error> {
         match is_random(token) {
             true => Ok(()),
@@ -252,8 +251,8 @@ impl Access {
         }
     }
 
-    /// Whether a console user has given its password; as much is computed for one that does not exist. Whoever has a token of
-    /// the role `admin` may do whatever console users may, so that name and token do as well.
+    /// Authenticates a console user. An unknown user costs the same hashing time. The name and value of a token with
+    /// the role `admin` are also accepted, because that role includes everything a console user may do.
     pub(super) async fn by_password(
         &self,
         service: &Service,
@@ -275,7 +274,7 @@ impl Access {
         if let Some(user) = user.filter(|user| user.is_known_by(&self.password_tags, password)) {
             return Ok(Credential::User(user.configured.clone()));
         }
-        // What is certainly wrong counts before it waits for a hash: of many guesses at once none is free.
+        // Count a certain failure before waiting for the hash, so that concurrent guesses cannot bypass the limit.
         let is_wrong = user.is_none_or(User::is_verified);
         if is_wrong {
             self.failures.take(from, &service.runtime.metrics)?;
@@ -314,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_a_new_token_let_that_token_in_and_no_other() {
+    fn new_token_entry_authenticates_only_that_token() {
         let (known, tokens) = known(&[("ci", Role::Read), ("root", Role::Admin)]);
         assert_eq!(known.by_token(&tokens[0]), Some(("ci".to_owned(), Role::Read)));
         assert_eq!(known.by_token(&tokens[1]), Some(("root".to_owned(), Role::Admin)));
@@ -326,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_that_were_made_are_told_from_those_that_somebody_has_chosen() {
+    fn generated_tokens_are_distinguished_from_chosen_ones() {
         let made = new_token("ci", Role::Read).token;
         assert!(is_random(&made), "{made}");
         for chosen in [

@@ -1,19 +1,19 @@
-//! What is told of a call: a span while it lasts, a count when it ends.
+//! Telemetry of an admin call: a span while it runs, and a counter when it ends.
 
 use std::net::IpAddr;
 use tim_node_service::Service;
 use tim_telemetry::{Kind, Span, attribute, names};
 
-/// By which of the interfaces somebody calls.
+/// The API through which a call arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Interface {
     /// HTTP under `/api/v1`.
     Api,
     /// The HTTP API of tim 2.0.
     Tim20,
-    /// The server API of tim 2.1, thrift over TCP.
+    /// The server API of tim 2.1, Thrift over TCP.
     ServerApi,
-    /// The administrators' WebSocket of tim 2.1.
+    /// The admin WebSocket of tim 2.1.
     WebSocket,
 }
 
@@ -28,7 +28,7 @@ impl Interface {
     }
 }
 
-/// A call that is being answered. Whoever gives it up before its end leaves a span without an outcome, and no count.
+/// A call in progress. If it is dropped early, its span has no outcome and it is not counted.
 #[derive(Debug)]
 pub(crate) struct Observed {
     operation: &'static str,
@@ -36,7 +36,6 @@ pub(crate) struct Observed {
 }
 
 impl Observed {
-    /// Begins now.
     pub(crate) fn begin(interface: Interface, operation: &'static str) -> Self {
         let mut span = Span::root(&names::ADMIN_CALL, Kind::Server);
         if span.is_recording() {
@@ -46,7 +45,7 @@ impl Observed {
         Self { operation, span }
     }
 
-    /// Somebody was refused at once: who, where that is certain, and from which address.
+    /// Records a rejected authentication, with the address and, if it is certain, the administrator's name.
     pub(crate) fn refused(
         interface: Interface,
         service: &Service,
@@ -65,7 +64,7 @@ impl Observed {
         );
     }
 
-    /// Ends now: answered, or refused for a cause.
+    /// Ends the span and counts the call. `cause` is set if it was rejected.
     pub(crate) fn end(mut self, service: &Service, cause: Option<&'static str>) {
         service.runtime.metrics.administered(self.operation, cause);
         let outcome = if cause.is_some() { "refused" } else { "done" };

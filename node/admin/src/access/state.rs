@@ -12,6 +12,5 @@ pub struct AdminState {
     pub service: Arc<OnceLock<Arc<Service>>>,
     /// Empty while the node starts.
     pub overview: Arc<OnceLock<Box<dyn OverviewSource>>>,
-    /// Who may call.
     pub access: Arc<Access>,
 }

@@ -12,7 +12,7 @@ use tim_core::id::NodeName;
 use tim_node_runtime::clock;
 use utoipa::{IntoParams, ToSchema};
 
-/// Blocks or accounts in a page when nothing is said, and at most.
+/// Default and maximum page size.
 const PAGE_DEFAULT: u32 = 100;
 const PAGE_MAX: u32 = 1_000;
 
@@ -26,7 +26,7 @@ pub(super) struct BlockUntil {
     seconds: Option<u32>,
 }
 
-/// A part of a list.
+/// Paging parameters.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Page {
@@ -65,7 +65,7 @@ pub(super) struct ToldNodes {
 }
 
 impl Page {
-    /// How many, and after whom.
+    /// Returns the validated page size and the cursor.
     pub(super) fn bounds(self) -> Result<(usize, Option<String>), Problem> {
         let limit = self.limit.unwrap_or(PAGE_DEFAULT);
         if !(1..=PAGE_MAX).contains(&limit) {
@@ -92,7 +92,7 @@ impl BlockUntil {
     }
 }
 
-/// Names of nodes, as they are told.
+/// Converts node names for a response.
 pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
     nodes.iter().map(|name| name.as_str().to_owned()).collect()
 }

@@ -1,4 +1,5 @@
-//! Paths, parameters and bodies of requests. A parameter or field that is not known is refused with the nearest name.
+//! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the most similar
+//! name as a hint.
 
 use crate::access::AdminState;
 use crate::limits;
@@ -14,15 +15,15 @@ use tim_catalogue::{administration as causes, configuration};
 use utoipa::PartialSchema;
 use utoipa::openapi::{RefOr, Schema, schema::Object};
 
-/// The JSON body of a request. The fields are those of its schema, which is what the API describes.
+/// A request's JSON body. Its field names are checked against the OpenAPI schema.
 #[derive(Debug)]
 pub(super) struct Body<T>(pub(super) T);
 
-/// What stands in the path.
+/// The path parameters.
 #[derive(Debug)]
 pub(super) struct Path<T>(pub(super) T);
 
-/// The parameters after the question mark.
+/// The query parameters.
 #[derive(Debug)]
 pub(super) struct Params<T>(pub(super) T);
 
@@ -53,7 +54,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<AdminState> for Path<T> {
     }
 }
 
-/// The path holds what its parameters cannot be.
+/// Converts an error in the path parameters.
 fn unreadable(rejection: &PathRejection) -> Problem {
     if let PathRejection::FailedToDeserializePathParams(error) = rejection
         && let ErrorKind::InvalidUtf8InPathParam { key } = error.kind()
@@ -67,7 +68,7 @@ fn invalid(observed: &str) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, &causes::INVALID_REQUEST, observed)
 }
 
-/// Refuses fields that the schema does not know, and tells which it wants and does not get.
+/// Rejects fields that the schema lacks, and reports missing required ones.
 fn check_names(schema: RefOr<Schema>, given: &[&str]) -> Result<(), Problem> {
     let RefOr::T(Schema::Object(Object {
         properties, required, ..
@@ -121,7 +122,7 @@ fn at(path: &str, error: &impl std::fmt::Display) -> Problem {
     }
 }
 
-/// The text of a parameter, read as what the field wants.
+/// Deserialises a parameter's text as the type of its field.
 struct Param(String);
 
 impl<'de> serde::de::IntoDeserializer<'de, serde::de::value::Error> for Param {

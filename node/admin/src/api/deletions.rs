@@ -20,10 +20,10 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Messages {
-    /// Their content goes, and who sent them.
+    /// Erases their content and their sender.
     #[default]
     Erase,
-    /// They stay for those they were sent to, under the account's id.
+    /// Keeps them for their recipients, under the account's ID.
     Keep,
 }
 

@@ -1,4 +1,4 @@
-//! What was said in conversations, for callers of the highest role; every page that is read is in the audit log.
+//! Message history. It requires the `admin` role, and every page that is read is recorded in the audit log.
 
 use super::OrProblem;
 use super::body::{Params, Path};
@@ -16,12 +16,11 @@ use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
 use tim_wire::extension::TimHistoryItem;
 use utoipa::{IntoParams, ToSchema};
 
-/// Messages in a page when nothing is said.
+/// Default page size.
 const PAGE_DEFAULT: u32 = 50;
-/// Digits of a time in nanoseconds.
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-/// Which part.
+/// Which page of the history to return.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
@@ -164,13 +163,13 @@ pub(super) async fn of_accounts(
         let with = HistoryOf::Peer(peer.clone());
         service.accounts.require(&account).await?;
         let messages = Box::pin(service.history(&account, &with, asked, true)).await?;
-        // A misspelt id is not somebody who never wrote.
+        // Distinguish a misspelt ID from an empty history.
         if messages.is_empty() {
             service.accounts.require(&peer).await?;
         }
         Ok(messages)
     };
-    // It changes nothing, but it has to be known who read what others have said.
+    // A read, but access to message content must be audited.
     Ok(page(&part, caller.change("read_history", concerned, work).await?))
 }
 

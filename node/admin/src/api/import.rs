@@ -1,4 +1,4 @@
-//! Many accounts at once, with the hashes of their passwords: from another cluster, or from the reference engine.
+//! Bulk import of accounts with their password hashes, from another cluster or from upstream tim.
 
 use super::OrProblem;
 use super::accounts::Profile;
@@ -18,7 +18,7 @@ use tim_store::Created;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 use utoipa::ToSchema;
 
-/// Most lines of one call.
+/// Maximum lines per call.
 const LINES_MAX: usize = 10_000;
 
 /// One account to import.
@@ -88,7 +88,7 @@ pub(super) async fn import(
     Ok(Json(made.await?.0))
 }
 
-/// What became of the lines, and the accounts that were made.
+/// Imports the lines. Returns the summary and the created accounts.
 async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<AccountId>), Problem> {
     let (mut imported, mut made) = (Imported::default(), Vec::new());
     for (index, line) in lines
@@ -102,7 +102,7 @@ async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<Accou
                 made.push(account);
             }
             Ok((Created::Exists, _)) => imported.existing += 1,
-            // What is wrong with a database is not wrong with the line: those behind it would fail as well.
+            // A server error is not this line's fault, and the following lines would fail too.
             Err(problem) if problem.status().is_server_error() => return Err(problem),
             Err(problem) => imported.refused.push(Refused {
                 line: index + 1,

@@ -1,4 +1,4 @@
-//! What the system tells accounts, and messages in the name of a connection.
+//! System messages, and messages on behalf of a connection.
 
 use super::OrProblem;
 use super::body::{Body, Path};
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_is_named_as_the_caller_has_named_it() {
+    fn errors_use_the_requests_field_names() {
         let given = r#"{"accounts": [], "text": "x", "operation": 2}"#;
         let given: SystemMessage = serde_json::from_str(given).unwrap();
         let problem = given.message().unwrap_err();

@@ -1,7 +1,7 @@
-//! The administrators' API under `/api/v1`: HTTP and JSON, described by OpenAPI.
+//! The admin API under `/api/v1`: HTTP and JSON, described by OpenAPI.
 //!
-//! Every endpoint's signature names the role it needs ([`Caller`](super::access::Caller)); who calls is decided before
-//! anything but the head of a request is read.
+//! Every endpoint's signature names the role it needs ([`Caller`](super::access::Caller)). The caller is authenticated
+//! before the request body is read.
 
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod accounts;
@@ -62,7 +62,7 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, ResponseBuilder};
 use utoipa::{IntoResponses, Modify, OpenApi};
 
-/// The whole API.
+/// The OpenAPI description.
 #[derive(Debug, OpenApi)]
 #[openapi(
     info(
@@ -180,7 +180,7 @@ impl Modify for Token {
     }
 }
 
-/// What every operation answers where it does not do what it is for.
+/// The error response that all operations share.
 struct OrProblem;
 
 impl IntoResponses for OrProblem {
@@ -193,10 +193,10 @@ impl IntoResponses for OrProblem {
     }
 }
 
-/// The description of the API, as it is served and committed.
+/// Returns the OpenAPI document, as it is served and committed.
 pub fn document() -> String {
     let text = Api::openapi().to_pretty_json();
-    // Plain data always has a JSON form.
+    // Serialising plain data cannot fail.
     text.map_or_else(|error| error.to_string(), |text| text + "\n")
 }
 
@@ -252,7 +252,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .method_not_allowed_fallback(no_such_method)
 }
 
-/// Rosters, rooms and what was said.
+/// Rosters, rooms and history.
 fn people() -> Router<AdminState> {
     Router::new()
         .route("/accounts/{account}/roster", get(rosters::friends))
@@ -360,7 +360,7 @@ async fn no_such_method() -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, &causes::NO_SUCH_PATH, observed)
 }
 
-/// What programs that make clients of the document stumble over.
+/// Checks for defects that break OpenAPI client generators.
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_has_an_id_of_its_own() {
+    fn operation_ids_are_unique() {
         let document = described();
         let mut ids = BTreeSet::new();
         for operation in operations(&document) {
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reference_leads_somewhere() {
+    fn every_reference_resolves() {
         let document = described();
         let mut found = Vec::new();
         references(&document, &mut found);

@@ -1,5 +1,5 @@
-//! Rooms. What changes one is asked in the name of its founder, or of the account that `by` names: under that account's
-//! rights, and with the notices that members get of it.
+//! Rooms. Changes are made on behalf of the founder or of the account in `by`, with that account's permissions and the
+//! usual notices to members.
 
 use super::OrProblem;
 use super::blocks::Page;
@@ -102,7 +102,7 @@ pub(super) struct RoomChange {
     extend: Option<BTreeMap<String, String>>,
 }
 
-/// In whose name.
+/// The account to act as, and the notification text.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct By {
@@ -132,7 +132,7 @@ pub(super) struct Accounts {
     next: Option<String>,
 }
 
-/// A page of what is in the order of its texts.
+/// Returns one page of a sorted list, and the cursor for the next.
 pub(super) fn page_of(all: Vec<String>, page: Page) -> Result<(Vec<String>, Option<String>), Problem> {
     let (limit, after) = page.bounds()?;
     let rest = all
@@ -358,7 +358,7 @@ async fn ask(
     in_room(caller, (operation, action), actor, About { room, other, text }).await
 }
 
-/// Asks in the name of an account.
+/// Runs a room operation on behalf of an account.
 pub(super) async fn in_room(
     caller: &Caller<Operate>,
     (operation, action): (&'static str, RoomOperation),

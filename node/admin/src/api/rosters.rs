@@ -1,5 +1,5 @@
-//! What accounts have to do with others: their friends, whom they have blocked, and the rooms they are in. What is changed
-//! is changed in the name of the account, with the notices that the other side gets of it.
+//! An account's friends, blocked accounts and rooms. Changes are made on behalf of the account, with the usual notices
+//! to the other side.
 
 use super::OrProblem;
 use super::blocks::Page;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tim_core::conversation::{Operation, RoomOperation};
 use utoipa::{IntoParams, ToSchema};
 
-/// Words that go with a request.
+/// The text that accompanies a request.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Words {
@@ -169,7 +169,7 @@ pub(super) async fn unblock(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    // Removing lifts the block as well.
+    // Removing a friend also lifts the block.
     let what = ("unblock_for_account", Operation::RemoveFriend);
     with_peer(&caller, what, both, None).await
 }

@@ -1,4 +1,4 @@
-//! Who is online, and the end of sessions.
+//! Online status and forced logout.
 
 use super::OrProblem;
 use super::blocks::{Page, names};
@@ -151,11 +151,11 @@ pub(super) async fn list(
         .transpose()?;
     let service = &caller.service;
     let listed = caller.read("list_online", async {
-        // One more tells whether another page follows.
+        // The extra account shows whether another page follows.
         Ok(online::list(&service.runtime, after.as_ref(), limit + 1).await)
     });
     let mut page = listed.await?;
-    // Answers of nodes are bounded, so a page may be short and not the last.
+    // Each node's response is bounded, so a short page is not necessarily the last.
     let more = page.more || page.accounts.len() > limit;
     page.accounts.truncate(limit);
     let accounts: Vec<Online> = page.accounts.into_iter().map(shown).collect();

@@ -1,4 +1,4 @@
-//! What administrators do, for all their interfaces.
+//! The operations that all admin APIs share.
 
 pub(super) mod rooms;
 
@@ -75,7 +75,7 @@ pub(super) async fn register(service: Arc<Service>, auth: TimAuth) -> Result<Acc
     Ok(Box::pin(service.accounts.create(&auth, Asker::Administrator)).await?)
 }
 
-/// Whose name and password these are.
+/// Returns the account that a login name and password belong to.
 pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
     Ok(Box::pin(service.accounts.verify(auth, Asker::Administrator)).await?)
 }
@@ -97,7 +97,7 @@ pub(super) async fn set_password(
     set.then_some(()).ok_or_else(Problem::no_such_account)
 }
 
-/// Of users of another system who have never been here it is empty, as clients are told.
+/// Returns an account's profile. It is empty for an external user who has never logged in, as it is for clients.
 pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<TimUserBean, Problem> {
     let found = service.runtime.databases.find_account(account).await;
     if let Some(found) = found.map_err(Problem::database)? {
@@ -109,8 +109,8 @@ pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<Ti
         .ok_or_else(Problem::no_such_account)
 }
 
-/// Fields that are given replace those that are there; the profile as it is then. Backends name people when they make them, which
-/// may be in another system and before their first login.
+/// Replaces the given fields, and returns the resulting profile. It also works before an external user's first login,
+/// because backends set names when they create users.
 pub(super) async fn change_profile(
     service: Arc<Service>,
     account: AccountId,
@@ -136,7 +136,8 @@ async fn refuse_foreign(service: &Service, account: &AccountId) -> Result<(), Pr
     host.map(drop).ok_or_else(|| Problem::field("account", observed))
 }
 
-/// A login token and when it ends, in Unix milliseconds. Its login is in that domain, or in the one that the client says.
+/// Returns a new login token and its expiry in Unix milliseconds. Without `domain`, the login uses the domain that the
+/// client sends.
 pub(super) async fn make_token(
     service: Arc<Service>,
     verified: Verified,
@@ -151,7 +152,7 @@ pub(super) async fn make_token(
     Ok(Box::pin(service.accounts.make_token(&verified, owner)).await?)
 }
 
-/// Whether a block may end then, in Unix seconds.
+/// Validates the end of a block, given in Unix seconds.
 pub(super) fn block_end(field: &str, until_seconds: i64) -> Result<i64, Problem> {
     let now = clock::wall_ms() / 1_000;
     if (now + 1..=BLOCK_UNTIL_MAX).contains(&until_seconds) {
@@ -165,7 +166,8 @@ pub(super) fn block_end(field: &str, until_seconds: i64) -> Result<i64, Problem>
     ))
 }
 
-/// What a block for so many seconds from now is called and when it ends, in Unix milliseconds; negative ones lift the block.
+/// Returns the audit name of a block for `seconds` from now, and its end in Unix milliseconds. A negative duration
+/// lifts the block.
 pub(super) fn block_for(field: &str, seconds: i64) -> Result<(&'static str, i64), Problem> {
     if seconds < 0 {
         return Ok(("unblock_account", 0));
@@ -174,7 +176,8 @@ pub(super) fn block_for(field: &str, seconds: i64) -> Result<(&'static str, i64)
     Ok(("block_account", block_end(field, now.saturating_add(seconds))?))
 }
 
-/// Blocks until a time in Unix milliseconds; 0 lifts the block. The nodes that could not be told.
+/// Blocks an account until a time in Unix milliseconds; 0 lifts the block. Returns the nodes that could not be
+/// notified.
 pub(super) async fn block(
     service: Arc<Service>,
     account: AccountId,
@@ -199,7 +202,7 @@ pub(super) async fn block(
     })
 }
 
-/// All blocks: accounts and ends in Unix milliseconds, ordered by account.
+/// Returns all blocks with their ends in Unix milliseconds, ordered by account.
 pub(super) async fn blocks(service: &Service) -> Result<Vec<(AccountId, i64)>, Problem> {
     let listed = Box::pin(blocks::list(&service.runtime))
         .await
@@ -208,7 +211,7 @@ pub(super) async fn blocks(service: &Service) -> Result<Vec<(AccountId, i64)>, P
     Ok(listed.collect())
 }
 
-/// The sessions of an account in the whole cluster; none only when that is certain.
+/// Returns an account's sessions in the whole cluster. The list is empty only if the account is certainly offline.
 pub(super) async fn sessions(service: &Service, account: &AccountId) -> Result<Vec<SessionEntry>, Problem> {
     service.accounts.require(account).await?;
     let found = service.runtime.look_up(account).await;
@@ -228,7 +231,7 @@ pub(super) async fn log_out(service: Arc<Service>, account: AccountId) -> Result
     ended.map_err(Problem::database)
 }
 
-/// Has the sessions of accounts end whose clients are gone.
+/// Pings the accounts' clients, so that dead sessions end.
 pub(super) async fn probe(service: Arc<Service>, accounts: Vec<AccountId>) -> Result<(), Problem> {
     for accounts in accounts.chunks(TARGETS_MAX) {
         Box::pin(online::probe(&service.runtime, accounts)).await;
@@ -236,13 +239,13 @@ pub(super) async fn probe(service: Arc<Service>, accounts: Vec<AccountId>) -> Re
     Ok(())
 }
 
-/// The accounts among some names, each once: what can be no account is in nobody's way.
+/// Returns the valid account IDs among `names`, without duplicates. Invalid names are skipped.
 pub(super) fn accounts_among(names: &[String]) -> Vec<AccountId> {
     let accounts = names.iter().filter_map(|name| account("", name).ok());
     accounts.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Makes a virtual room for an owner.
+/// Creates a virtual room, and returns its ID.
 pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId) -> Result<String, Problem> {
     service.accounts.require(&owner).await?;
     service.refuse_address(&owner, "a virtual room")?;
@@ -251,7 +254,7 @@ pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId)
     Ok(id)
 }
 
-/// Removes a virtual room of an owner. One that is not there, or somebody else's, stays as it is.
+/// Removes a virtual room. Has no effect if it does not exist or has another owner.
 pub(super) async fn remove_virtual_room(
     service: Arc<Service>,
     room: VirtualRoomId,
@@ -279,9 +282,9 @@ async fn connection_free_stream(
     )
 }
 
-/// Whether there is a virtual room.
+/// Fails unless the virtual room exists.
 pub(super) async fn find_virtual_room(service: &Service, room: VirtualRoomId) -> Result<(), Problem> {
-    // Only a subscription shows it.
+    // Subscribing is the only operation that reveals this.
     let guest = random::session_id();
     let outcome = service
         .runtime
@@ -309,7 +312,7 @@ fn done(outcome: Outcome) -> Result<(), Problem> {
     }
 }
 
-/// The accounts a system message is for, each once.
+/// Validates the recipients of a system message, and removes duplicates.
 pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
     if names.is_empty() || names.len() > TARGETS_MAX {
         let observed = format!("{} accounts; valid: 1 to {TARGETS_MAX}", names.len());
@@ -324,7 +327,7 @@ pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, P
     Ok(accounts)
 }
 
-/// The same for tim's own interfaces, whose backends send their lists as they have them: of any length, with places that name nobody.
+/// Like [`targets`], for the tim APIs, whose backends send lists of any length that may include invalid entries.
 pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
     let accounts = accounts_among(names);
     if accounts.is_empty() {
@@ -333,7 +336,7 @@ pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId
     Ok(accounts)
 }
 
-/// Has the system tell accounts something; those that were not told, and why.
+/// Sends a system message to accounts. Returns the recipients that failed, with their errors.
 pub(super) async fn tell(
     service: Arc<Service>,
     accounts: Vec<AccountId>,
@@ -356,7 +359,7 @@ pub(super) async fn tell(
     Ok(failed.into_iter().flatten().collect())
 }
 
-/// A message in the name of a session, as if its client had sent it.
+/// Sends a message on behalf of a session, as if its client had sent it.
 pub(super) async fn send_as(service: Arc<Service>, session: SessionId, frame: Bytes) -> Result<(), Problem> {
     match Box::pin(online::send_as(&service.runtime, session, frame)).await {
         SentAs::Taken => Ok(()),
@@ -373,7 +376,7 @@ pub(super) async fn send_as(service: Arc<Service>, session: SessionId, frame: By
     }
 }
 
-/// A message in the name of an account, whether or not it is online.
+/// Sends a message on behalf of an account, whether or not it is online.
 pub(super) async fn send_for(
     service: Arc<Service>,
     actor: Principal,
@@ -385,7 +388,7 @@ pub(super) async fn send_for(
     Ok(())
 }
 
-/// The id of a connection, as its login was told (`n2`), or as the number that this text stands for.
+/// Parses a connection ID, given as in the login response (`n2`) or as the equivalent number.
 pub(super) fn connection(field: &str, text: &str) -> Result<SessionId, Problem> {
     let id: Option<ConnectionId> = text.parse().ok();
     let observed = "invalid connection ID; use n2 from the login response";
@@ -393,7 +396,7 @@ pub(super) fn connection(field: &str, text: &str) -> Result<SessionId, Problem> 
         .ok_or_else(|| Problem::field(field, observed))
 }
 
-/// A frame that carries a message.
+/// Checks that `bytes` is a frame that carries a message.
 pub(super) fn message_frame(field: &str, bytes: Bytes) -> Result<Bytes, Problem> {
     let command = ClientFrame::parse(bytes.clone())
         .ok()

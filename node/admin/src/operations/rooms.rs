@@ -1,4 +1,4 @@
-//! Rosters, rooms and history: what an account could ask for, asked in its name.
+//! Roster, room and history operations on behalf of an account.
 
 use super::{account, connection_free_stream};
 use crate::access::Concerned;
@@ -13,7 +13,7 @@ use tim_node_service::{Command, Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::{TimMessage, TimRoomBean};
 
-/// A list that an account can ask for.
+/// A list that an account can request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum List {
     Friends,
@@ -24,13 +24,13 @@ pub(crate) enum List {
     Banned(RoomId),
 }
 
-/// A room's id as a path or a field holds it.
+/// Parses the room ID in a path or field.
 pub(crate) fn room_id(service: &Service, field: &str, text: &str) -> Result<RoomId, Problem> {
     tim::room(&service.runtime.ids, Some(text), field, Error::Invalid)
         .map_err(|_| Problem::field(field, "not a valid room ID for this cluster"))
 }
 
-/// Who asks, by the fields of a call.
+/// Returns the account that a call acts as.
 pub(crate) fn actor(field: &str, name: &str, domain: Option<String>) -> Result<Principal, Problem> {
     Ok(Principal::administered(account(field, name)?, domain))
 }
@@ -59,18 +59,18 @@ pub(crate) async fn roster(
     Ok(())
 }
 
-/// What is asked about a room.
+/// The arguments of a room operation.
 #[derive(Debug)]
 pub(crate) struct About {
     pub(crate) room: String,
-    /// Whom it concerns, where it is not who asks.
+    /// The affected account, if it is not the actor.
     pub(crate) other: Option<String>,
-    /// A few words for whoever is told.
+    /// Text for the notice.
     pub(crate) text: Option<String>,
 }
 
 impl About {
-    /// What the log tells of it when this account asks.
+    /// Returns the subjects for the audit log.
     pub(crate) fn concerned(&self, actor: &Principal) -> Concerned {
         let concerned = Concerned::from(&actor.account).room(&self.room);
         match &self.other {
@@ -106,7 +106,7 @@ pub(crate) async fn room(
     Ok(room)
 }
 
-/// A new room of a founder.
+/// Creates a room.
 pub(crate) async fn create(
     service: Arc<Service>,
     founder: Principal,
@@ -122,12 +122,12 @@ pub(crate) async fn create(
     }
 }
 
-/// Whether `gtype` of a call says private; what else there is says open.
+/// Returns whether a call's `gtype` means a private room. Any other value means an open one.
 pub(crate) fn is_private(gtype: i64) -> bool {
     gtype == i64::from(tim::PRIVATE_ROOM)
 }
 
-/// Another description, other managers, another founder.
+/// Changes a room's description, managers or founder.
 pub(crate) async fn change(
     service: Arc<Service>,
     actor: Principal,
@@ -140,7 +140,8 @@ pub(crate) async fn change(
     Ok(())
 }
 
-/// The same for a program of tim's, which names an account that need not lead the room: an administrator may change everything.
+/// Like [`change`], for the tim APIs. Their calls name an account that need not lead the room, because an administrator
+/// may change everything.
 pub(crate) async fn change_any(
     service: Arc<Service>,
     room: String,
@@ -150,12 +151,12 @@ pub(crate) async fn change_any(
     change(service, founder, room, given).await
 }
 
-/// A room that has not ended.
+/// Returns a room, or an error if it does not exist or was cancelled.
 pub(crate) async fn find(service: &Service, room: &RoomId) -> Result<Arc<Room>, Problem> {
     service.room(room).await?.ok_or_else(Problem::no_such_room)
 }
 
-/// Who acts for a room: the account that the caller names, else the founder.
+/// Returns the account to act as in a room: `by`, or else the founder.
 pub(crate) async fn acting(service: &Service, room: &RoomId, by: Option<&str>) -> Result<Principal, Problem> {
     service.accounts.users.refuse_room_changes()?;
     let founder = find(service, room).await?.founder.clone();
@@ -165,7 +166,7 @@ pub(crate) async fn acting(service: &Service, room: &RoomId, by: Option<&str>) -
     }
 }
 
-/// A list as the account itself would be told it.
+/// Returns a list as the account itself would receive it.
 pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Result<Vec<String>, Problem> {
     service.accounts.require(of).await?;
     let accounts = |ids: Vec<AccountId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
@@ -179,7 +180,6 @@ pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Resu
     })
 }
 
-/// Everybody in a room.
 pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
     find(service, room).await?;
     let members = service
@@ -190,13 +190,13 @@ pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<Acco
     members.map_err(Problem::database)
 }
 
-/// Whom a room keeps out.
+/// Returns the accounts that are banned from a room.
 pub(crate) async fn banned(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
     find(service, room).await?;
     Ok(service.banned(room, None).await?)
 }
 
-/// A page of history as an account would be told it.
+/// Returns a page of history as the account would receive it.
 pub(crate) async fn history(
     service: Arc<Service>,
     of: AccountId,
@@ -208,7 +208,7 @@ pub(crate) async fn history(
     Ok(items.into_iter().map(|item| item.message).collect())
 }
 
-/// A page of the history of a room with its reactions, whoever is in it.
+/// Returns a page of a room's history with its reactions, regardless of membership.
 pub(crate) async fn room_history(
     service: Arc<Service>,
     room: RoomId,
@@ -219,7 +219,7 @@ pub(crate) async fn room_history(
     Ok(Box::pin(service.history(&founder, &of, asked, true)).await?)
 }
 
-/// What waits for an account.
+/// Returns an account's undelivered messages.
 pub(crate) async fn waiting(
     service: &Service,
     actor: &Principal,
@@ -232,7 +232,7 @@ pub(crate) async fn waiting(
     Ok(messages.take(limit).collect())
 }
 
-/// What of that waits no longer.
+/// Marks the messages with these IDs as delivered.
 pub(crate) async fn confirm(
     service: Arc<Service>,
     actor: Principal,
@@ -241,7 +241,7 @@ pub(crate) async fn confirm(
     Ok(Box::pin(service.confirm(&actor, &ids)).await?)
 }
 
-/// Lets another account push into a virtual room of an owner, or no longer.
+/// Grants or revokes another account's permission to push to a virtual room.
 pub(crate) async fn let_push(
     service: Arc<Service>,
     room: VirtualRoomId,

@@ -1,4 +1,4 @@
-//! Messages and presence of the server API, as clients have them and back.
+//! Converts messages and presence between the server API and the client protocol.
 
 use tim_wire::server_api::{AdmMessage, AdmPresence};
 use tim_wire::{Tid, TimMessage, TimPresence};
@@ -7,7 +7,7 @@ fn tid(node: Option<String>) -> Option<Tid> {
     node.filter(|node| !node.is_empty()).map(Tid::of)
 }
 
-/// As a client would send it; who sent it is said by whoever takes it.
+/// Converts to a client message. The caller sets the sender.
 pub(super) fn message(given: AdmMessage) -> TimMessage {
     TimMessage {
         ms_type: given.ms_type,
@@ -27,7 +27,7 @@ pub(super) fn message(given: AdmMessage) -> TimMessage {
     }
 }
 
-/// As it stands in a history.
+/// Converts a stored message for a history response.
 pub(super) fn listed(message: TimMessage) -> AdmMessage {
     let domain = message.from_tid.as_ref().and_then(|tid| tid.domain.clone());
     let node = |tid: Option<Tid>| tid.map(|tid| tid.node);
@@ -50,7 +50,7 @@ pub(super) fn listed(message: TimMessage) -> AdmMessage {
     }
 }
 
-/// As others are told of it.
+/// Converts to a client presence.
 pub(super) fn presence(given: AdmPresence) -> TimPresence {
     TimPresence {
         id: given.id,
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_listed_is_what_was_sent() {
+    fn message_conversion_round_trips() {
         let sent = AdmMessage {
             ms_type: 3,
             od_type: 1,
@@ -80,7 +80,7 @@ mod tests {
             ..AdmMessage::default()
         };
         assert_eq!(listed(message(sent.clone())), sent);
-        // Empty texts are how some languages write what is not there.
+        // Some languages send an empty string for an absent field.
         let empty = AdmMessage {
             to_node: Some(String::new()),
             ..AdmMessage::default()

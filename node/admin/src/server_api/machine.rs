@@ -1,6 +1,6 @@
-//! One connection, without its socket: bytes go in, what has to be done comes out, one call after the other.
+//! The state machine of one connection, without I/O: bytes go in and steps come out, one call at a time.
 //!
-//! The first call that counts is `Auth`. Before it only `Ping` is answered; anything else ends the connection.
+//! Before `Auth`, only `Ping` is answered, and any other call closes the connection.
 
 use crate::ack::Ack;
 use bytes::{Buf, Bytes, BytesMut};
@@ -9,38 +9,35 @@ use tim_wire::server_api::{
     AdmAck, ApplicationErrorKind, AuthBean, Call, Message, MessageKind, ProtocolError, Scanner,
 };
 
-/// Largest message of somebody who has not said who it is: name and password fit in.
+/// Maximum message size before authentication, enough for a name and password.
 const UNAUTHENTICATED_BYTES_MAX: usize = 4 << 10;
 
-/// What has to be done next.
+/// The driver's next action.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
-    /// Nothing, until more bytes have come.
+    /// Wait for more input.
     Wait,
-    /// This is written.
     Write(Bytes),
-    /// This is written, and then the connection ends.
     WriteAndClose(Bytes),
-    /// Somebody says who it is; [`Machine::authenticated`] tells whether it is true.
+    /// Verify the credentials, and pass the result to [`Machine::authenticated`].
     Authenticate(Message, AuthBean),
-    /// Somebody who is known asks for something; the answer is made of the message.
+    /// Run an authenticated call. The response is built from the message.
     Do(Message, Box<Call>),
-    /// The connection ends: what came is no call.
+    /// Close the connection, because the input is not a valid call.
     Close(ProtocolError),
 }
 
-/// A connection.
 #[derive(Debug)]
 pub(super) struct Machine {
     received: BytesMut,
     scanner: Scanner,
     limit: usize,
-    /// The console user, once it is known.
+    /// The console user, once authenticated.
     caller: Option<String>,
 }
 
 impl Machine {
-    /// For messages of at most so many bytes.
+    /// `limit` is the maximum message size in bytes.
     pub(super) fn new(limit: usize) -> Self {
         Self {
             received: BytesMut::new(),
@@ -50,17 +47,16 @@ impl Machine {
         }
     }
 
-    /// Who calls.
     pub(super) fn caller(&self) -> Option<&str> {
         self.caller.as_deref()
     }
 
-    /// Bytes have come. They are bounded by who reads: it reads on only when [`Step::Wait`] was said.
+    /// Buffers input. The buffer is bounded because the driver reads only after [`Step::Wait`].
     pub(super) fn received(&mut self, bytes: &[u8]) {
         self.received.extend_from_slice(bytes);
     }
 
-    /// Whether the caller is who it says it is; the answer, with the mark by which programs and clients know the node.
+    /// Records the result of authentication. Returns the response, which includes the number that identifies this node.
     pub(super) fn authenticated(
         &mut self,
         message: &Message,
@@ -82,7 +78,7 @@ impl Machine {
         message.reply(&ack).to_bytes()
     }
 
-    /// What has to be done next.
+    /// Returns the next action.
     pub(super) fn step(&mut self) -> Step {
         if self.received.is_empty() {
             return Step::Wait;
@@ -142,7 +138,7 @@ impl Machine {
     }
 }
 
-/// The answer that says no: an ack, or thrift's own exception where the result has no place for a code.
+/// Encodes an error: an ack, or a Thrift exception if the result type has no field for a code.
 pub(super) fn refused(message: &Message, call: &Call, code: ErrorCode, text: &str) -> Bytes {
     let answer = match call {
         Call::OnlineUser(_)
@@ -202,7 +198,7 @@ mod tests {
             panic!("not refused");
         };
         assert_eq!(ack(&refused).errcode, Some(4105));
-        // A list has no place for a code.
+        // A list has no field for an error code.
         let Step::WriteAndClose(refused) = asked(&mut machine, &Call::Roster(ByNode::default())) else {
             panic!("not refused");
         };
@@ -212,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_known_is_served_call_by_call() {
+    fn authenticated_calls_are_served_one_at_a_time() {
         let mut machine = Machine::new(1 << 20);
         let auth = Call::Auth(AuthBean::default());
         let Step::Authenticate(asking, _) = asked(&mut machine, &auth) else {
@@ -234,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_may_send_little() {
+    fn unauthenticated_messages_have_a_small_size_limit() {
         let large = Call::Auth(AuthBean {
             username: Some("x".repeat(UNAUTHENTICATED_BYTES_MAX)),
             ..AuthBean::default()
@@ -250,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_call_is_told_where_that_helps() {
+    fn invalid_calls_get_an_exception_or_close_the_connection() {
         let mut machine = Machine::new(1 << 20);
         machine.authenticated(&message(&Call::Ping), Ok("root".to_owned()), 7);
         let unknown = Message {

@@ -1,4 +1,4 @@
-//! What the methods do, apart from rosters and rooms, which are in [`super::people`].
+//! The methods of the server API. Those for rosters and rooms are in [`super::people`].
 
 use super::{convert, machine, people};
 use crate::access::{Admin, Caller, Concerned};
@@ -25,41 +25,41 @@ const WITH_PASSWORD: i8 = 0;
 const BY_NAME: i8 = 1;
 /// The name is the account's id.
 const BY_NODE: i8 = 2;
-/// `rtype` of [`Call::Vroom`]: makes one.
+/// The `rtype` of [`Call::Vroom`] that creates a virtual room.
 const CREATE: i8 = 1;
-/// Accounts that are blocked by one call.
+/// Maximum accounts that one call blocks.
 const BLOCKED_MAX: usize = 1_000;
-/// Devices that [`Call::OnlineUser`] looks through: a caller with more to see uses the pages of `/api/v1/sessions`.
+/// Maximum devices that [`Call::OnlineUser`] scans. Larger clusters need the pages of `/api/v1/sessions`.
 const ONLINE_MAX: usize = 100_000;
-/// Devices in one answer.
+/// Maximum devices in one response.
 const ONLINE_PAGE_MAX: usize = 10_000;
-/// Accounts asked of the nodes at once.
+/// Page size when querying the nodes.
 const ASKED_AT_ONCE: usize = 1_000;
 
-/// What is written as the result.
+/// A method's result.
 pub(super) enum Answer {
     Ack(Ack),
     Bytes(Bytes),
 }
 
-/// The answer that says no.
+/// Encodes an error response.
 pub(super) fn refused(message: &Message, call: &Call, problem: &Problem) -> Bytes {
     let (code, text) = problem.wire();
     machine::refused(message, call, code, &text)
 }
 
-/// A text that is needed.
+/// Returns a required, non-empty text field.
 pub(super) fn text(field: &str, given: Option<String>) -> Result<String, Problem> {
     let given = given.filter(|text| !text.is_empty());
     given.ok_or_else(|| Problem::field(field, "is missing"))
 }
 
-/// An account that is needed.
+/// Returns a required account field.
 pub(super) fn account(field: &str, given: Option<String>) -> Result<AccountId, Problem> {
     operations::account(field, &text(field, given)?)
 }
 
-/// Does what is asked; the answer.
+/// Runs a call, and returns the encoded response.
 pub(super) async fn answer(caller: &Caller<Admin>, message: &Message, call: Call) -> Bytes {
     let asked = call.clone();
     match Box::pin(result(caller, message, call)).await {
@@ -71,7 +71,7 @@ pub(super) async fn answer(caller: &Caller<Admin>, message: &Message, call: Call
 
 async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result<Answer, Problem> {
     let ack = match call {
-        // Answered by the connection itself.
+        // The connection's state machine handles these.
         Call::Ping | Call::Auth(_) => Ack::Done,
         Call::Token(given) => Box::pin(token(caller, given)).await?,
         Call::Register(given) => Box::pin(register(caller, given)).await?,
@@ -170,7 +170,8 @@ async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Proble
     ))
 }
 
-/// By position: account, present password, new one, domain. Without the present one it is set for somebody who has forgotten it.
+/// The positional arguments are the account, current password, new password and domain. Without the current password,
+/// this is a reset.
 async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
     let whose = account("fromnode", given.node)?;
     let new = text("newpwd", given.newpwd)?;
@@ -201,7 +202,8 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
     }
 }
 
-/// For so many seconds; negative ones lift the blocks, and none block nobody and end the sessions, as with the reference.
+/// Blocks accounts for a number of seconds. A negative number lifts the blocks, and 0 only ends the sessions, as in
+/// upstream tim.
 async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Problem> {
     let names = given.nodelist.unwrap_or_default();
     if names.is_empty() || names.len() > BLOCKED_MAX {
@@ -218,7 +220,7 @@ async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Pr
     };
     let (count, mut left) = (names.len(), Vec::new());
     for name in names {
-        // One that is not there, or can be none, is in nobody else's way.
+        // An unknown or invalid account does not stop the others.
         if let Err(problem) = block_one(caller, &name, operation, ends).await {
             left.push((name, problem));
         }
@@ -226,7 +228,7 @@ async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Pr
     Ok(Ack::of_each(count, &left, done))
 }
 
-/// Blocks until a time in Unix milliseconds, 0 for a block that is lifted; without one the sessions end.
+/// Blocks an account until a time in Unix milliseconds. 0 lifts the block, and `None` only ends its sessions.
 async fn block_one(
     caller: &Caller<Admin>,
     name: &str,
@@ -244,7 +246,7 @@ async fn block_one(
     caller.change(operation, Some(&account), work).await
 }
 
-/// One address per device, behind so many others.
+/// Lists one address per online device, starting at `index`.
 async fn online(service: &Service, given: &AdmOnlineUser) -> AdmTidList {
     let from = usize::try_from(given.index.unwrap_or_default()).unwrap_or_default();
     let wanted = usize::try_from(given.limit.unwrap_or_default()).unwrap_or_default();
@@ -311,14 +313,15 @@ async fn tell_presence(caller: &Caller<Admin>, given: AdmPresenceBroadcast) -> R
     Ok(Ack::Done)
 }
 
-/// A connection is named by the number whose text the answer to its login had as `n2`.
+/// Parses a connection ID, which is the numeric form of `n2` in the login response.
 pub(super) fn connection(number: Option<i64>, field: &str) -> Result<SessionId, Problem> {
     let number = number.filter(|number| *number != 0);
     let number = number.ok_or_else(|| Problem::field(field, "is missing"))?;
     Ok(SessionId(number.cast_unsigned()))
 }
 
-/// Backends of 2.1 say the account alone, which need not be online; a connection says more, where one is named.
+/// Sends a message on behalf of a connection if one is given. tim 2.1 backends give only the account, which need not be
+/// online.
 async fn send_as(caller: &Caller<Admin>, given: AdmProxyMessage) -> Result<Ack, Problem> {
     let message = given.message.unwrap_or_default();
     if given.connectid.unwrap_or_default() == 0 {

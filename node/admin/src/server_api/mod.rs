@@ -1,8 +1,8 @@
-//! The server API of tim 2.1: thrift calls over TCP by console users (section 19.2 of the wire protocol).
+//! The server API of tim 2.1: Thrift calls over TCP by console users (section 19.2 of the wire protocol).
 //!
-//! A connection is a [`machine`] that knows the protocol, driven here by what its socket brings: one call at a time, so a
-//! caller that does not read its answers is not read either. Sizes, times and numbers of connections and calls are
-//! limited; what is done goes through the operations of the other interfaces, under the same audit and the same rates.
+//! This module drives each connection's protocol [`machine`] from its socket, one call at a time, so a caller that does
+//! not read its responses is not read either. Sizes, durations, connections and concurrent calls are limited. Calls run
+//! the same operations as the other APIs, with the same audit log and rate limits.
 
 mod convert;
 mod machine;
@@ -25,12 +25,12 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 
-/// Bytes that are read at once.
+/// Size of one read from the socket.
 const READ_BYTES: usize = 8 << 10;
-/// How long a TLS handshake may take, and an answer to be taken.
+/// Timeout for a TLS handshake and for writing a response.
 const IO_LIMIT: Duration = Duration::from_secs(10);
 
-/// What the listener works with.
+/// The listener's dependencies.
 #[derive(Clone)]
 pub struct Door {
     pub access: Arc<Access>,
@@ -38,7 +38,7 @@ pub struct Door {
     pub tls: Option<Arc<dyn TlsSource>>,
 }
 
-/// Accepts and serves until it is cut off.
+/// Accepts and serves connections until it is cancelled.
 #[crate::boxed]
 pub async fn serve(bound: BoundListener, door: Door) {
     let most = door.service.runtime.config.listeners.server_api.connections_max as usize;
@@ -133,7 +133,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
         };
         let written = tokio::time::timeout(IO_LIMIT, stream.write_all(&answer)).await;
         if !matches!(written, Ok(Ok(()))) || ends {
-            // What was written is to arrive before the end does.
+            // Flush the output before closing.
             let _ = tokio::time::timeout(IO_LIMIT, stream.shutdown()).await;
             return;
         }
@@ -155,7 +155,7 @@ async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<(Stri
     }
 }
 
-/// Does what is asked, if there is a place for it, and for as long as it may take.
+/// Runs a call within the timeout, or rejects it if no permit is free.
 async fn done(door: &Door, caller: String, message: Message, call: Call) -> bytes::Bytes {
     let Ok(_place) = door.access.places.try_acquire() else {
         let observed = "too many concurrent requests (admin.requests_max)";

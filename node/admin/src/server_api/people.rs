@@ -1,4 +1,4 @@
-//! Rosters, rooms, virtual rooms and history, in the name of the account that a call names.
+//! Rosters, rooms, virtual rooms and history, on behalf of the account that a call names.
 
 use super::convert;
 use super::methods::{Answer, account, connection, text};
@@ -19,13 +19,13 @@ use tim_wire::server_api::{
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, Encoding, TimMessage, TimReq, WireStruct};
 
-/// Messages in one answer of what waits.
+/// Maximum undelivered messages in one response.
 const WAITING_MAX: usize = 1_000;
 
-/// What the audit calls an operation, and the operation.
+/// An operation and its name in the audit log.
 type What<T> = (&'static str, T);
 
-/// The result of a call.
+/// Runs a call, and returns its result.
 pub(super) async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result<Answer, Problem> {
     let listed = match call {
         Call::Roster(given) => Box::pin(list(caller, "list_roster", given, List::Friends)).await,
@@ -49,7 +49,7 @@ pub(super) async fn result(caller: &Caller<Admin>, message: &Message, call: Call
         Call::OfflineMsg(given) => return Box::pin(waiting(caller, message, given)).await,
         call => return Ok(Answer::Ack(Box::pin(ack(caller, call)).await?)),
     };
-    // Empty where there is nothing: what the reference answers, no result at all, is an error to every client.
+    // Return an empty list. Upstream tim returns no result at all, which every client treats as an error.
     let list = AdmNodeList {
         nodelist: Some(listed?),
     };
@@ -69,7 +69,7 @@ async fn ack(caller: &Caller<Admin>, call: Call) -> Result<Ack, Problem> {
         Call::Authgroupuser(given) => Box::pin(is_member(caller, given)).await,
         Call::CreateRoom(given) => Box::pin(create(caller, given)).await,
         Call::ModifyRoomInfo(given) => {
-            // Needed, and nothing more: it is the administrator who changes.
+            // The field is required but unused, because the administrator makes the change.
             rooms::actor("unode", &text("unode", given.unode)?, None)?;
             let room = text("gnode", given.gnode)?;
             let concerned = Concerned::default().room(&room);
@@ -120,7 +120,7 @@ async fn list(
         .await
 }
 
-/// Nobody is named in whose name: whoever may call may see.
+/// Lists a room's members. The call names no account to act as, so any authenticated caller may see them.
 async fn members(caller: &Caller<Admin>, given: ByNode) -> Result<Vec<String>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &text("room", given.node)?)?;
     let work = rooms::members(&caller.service, &room);
@@ -162,7 +162,7 @@ async fn history(
         given.limit.unwrap_or_default(),
     );
     let work = rooms::history(Arc::clone(&caller.service), whose, of, asked);
-    // It changes nothing, but it has to be known who read what others have said.
+    // A read, but access to message content must be audited.
     let messages = caller.change("read_history", concerned, work).await?;
     Ok(Answer::Bytes(message.reply(&message_list(messages)).to_bytes()))
 }
@@ -177,7 +177,7 @@ async fn waiting(caller: &Caller<Admin>, message: &Message, given: OfflineMsg) -
         wanted.min(WAITING_MAX)
     };
     let work = async move { rooms::waiting(&service, &actor, wanted).await };
-    // It changes nothing, but it has to be known who read what others have said.
+    // A read, but access to message content must be audited.
     let messages = caller
         .change("read_waiting_messages", Some(&account), work)
         .await?;
@@ -237,7 +237,7 @@ async fn create(caller: &Caller<Admin>, given: CreateRoom) -> Result<Ack, Proble
     Ok(Ack::named(made.await?.as_str()))
 }
 
-/// A call that concerns nobody else.
+/// Converts the arguments of a room call that names no other account.
 fn alone(given: ToNode) -> WithRoom {
     WithRoom {
         node: given.node,
@@ -292,7 +292,7 @@ async fn virtual_rooms(caller: &Caller<Admin>, call: Call) -> Result<Ack, Proble
         Call::VirtualroomDelAuth(given) => Box::pin(let_push(caller, given, false)).await,
         Call::VirtualroomSub(given) => Box::pin(subscribe(caller, given, virtual_room::SUBSCRIBE)).await,
         Call::VirtualroomUnSub(given) => Box::pin(subscribe(caller, given, virtual_room::UNSUBSCRIBE)).await,
-        // Every other method has been answered before.
+        // All other methods are handled earlier.
         _ => Ok(Ack::No),
     }
 }
@@ -307,7 +307,8 @@ async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<
     Ok(Ack::named(&told))
 }
 
-/// Has a connection ask by itself; the answer goes to it as well. `wsid` 0 means every connection of `fromnode`.
+/// Runs a subscription request on behalf of a connection, which also gets the response. `wsid` 0 means every connection
+/// of `fromnode`.
 async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -> Result<Ack, Problem> {
     let (sessions, concerned) = match given.wsid.unwrap_or_default() {
         0 => {
@@ -338,7 +339,7 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
     let frame = client_frame(Command::VirtualRoom, Encoding::Thrift, &payload);
     let service = Arc::clone(&caller.service);
     let work = async move {
-        // The connection would be told; the caller is to know it, too.
+        // Otherwise only the connection would get the error, and not the caller.
         if number == virtual_room::SUBSCRIBE {
             operations::find_virtual_room(&service, id).await?;
         }

@@ -1,7 +1,7 @@
-//! The HTTP admin API of tim 2.0, for backends that speak it: console user and password in headers, JSON or a form in the body or
-//! the fields in the query, a `TimAck` as the answer (section 19.1 of the wire protocol).
+//! The HTTP admin API of tim 2.0 (section 19.1 of the wire protocol). The console user and password are in headers, the
+//! fields are in a JSON or form body or in the query, and the response is a `TimAck`.
 //!
-//! What the reference registers and leaves empty does here what its name says ([`people`]).
+//! The routes that upstream tim registers but leaves empty are implemented according to their names ([`people`]).
 
 mod people;
 
@@ -27,26 +27,26 @@ use tim_node_service::{Service, tim};
 use tim_wire::http_call::{HttpCall, UnreadableCall};
 use tim_wire::{Encoding, TimAck, WireStruct};
 
-/// Accounts asked of the nodes at once.
+/// Page size when querying the nodes.
 const ONLINE_PAGE: usize = 1_000;
 
-/// A console user's call: who it is was checked before the body was read.
+/// A console user's call, authenticated before its body was read.
 struct Call {
     caller: Caller<Admin>,
     input: HttpCall,
 }
 
-/// The same with a body that is read as a frame of a client where a connection is named.
+/// Like [`Call`], but the body is a client frame if a connection is named.
 struct FrameCall {
     caller: Caller<Admin>,
-    /// Which connection sends it; empty where none is named.
+    /// The connection to send as; empty if none is named.
     id: String,
     /// The content type.
     kind: String,
     body: bytes::Bytes,
 }
 
-/// Who calls, once it has given its password.
+/// Authenticates the caller by its password.
 async fn caller(parts: &Parts, state: &AdminState) -> Result<Caller<Admin>, Response> {
     let service = started(state).map_err(|problem| refused(&problem))?;
     let from = address(parts).map_err(|problem| refused(&problem))?;
@@ -55,7 +55,7 @@ async fn caller(parts: &Parts, state: &AdminState) -> Result<Caller<Admin>, Resp
     let fits = state.access.by_password(&service, (name, password), from);
     if let Err(problem) = Box::pin(fits).await {
         Observed::refused(Interface::Tim20, &service, (None, from), problem.name());
-        // As the reference does: the code, and nothing else.
+        // Only the status, as in upstream tim.
         return Err(problem.status().into_response());
     }
     Ok(Caller::console_user(name, service, Interface::Tim20))
@@ -106,13 +106,13 @@ impl FromRequest<AdminState> for FrameCall {
     }
 }
 
-/// Names and passwords have all letters there are, and come as they are.
+/// Reads a header as text. Names and passwords may contain any character, and are sent unescaped.
 fn header_text<'header>(headers: &'header HeaderMap, name: &str) -> Cow<'header, str> {
     let value = headers.get(name).map(HeaderValue::as_bytes);
     String::from_utf8_lossy(value.unwrap_or_default())
 }
 
-/// The reference asks for no method.
+/// Accepts both `GET` and `POST`, because upstream tim does not check the method.
 fn call<Handler, Extracted>(handler: Handler) -> MethodRouter<AdminState>
 where
     Handler: axum::handler::Handler<Extracted, AdminState>,
@@ -156,13 +156,13 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route_layer(middleware::from_fn_with_state(state, in_turn))
 }
 
-/// Refused in the form that these backends read.
+/// Applies [`limits::in_turn`], with errors in this API's format.
 async fn in_turn(State(state): State<AdminState>, request: Request, next: middleware::Next) -> Response {
     let served = limits::in_turn(&state, request, next).await;
     served.unwrap_or_else(|problem| refused(&problem))
 }
 
-/// Whether the cluster offers this interface at all.
+/// Rejects requests unless this API is enabled.
 async fn switched_on(State(state): State<AdminState>, request: Request, next: middleware::Next) -> Response {
     if state.access.config().tim_2_0_api {
         return next.run(request).await;
@@ -176,7 +176,7 @@ async fn token(call: Call) -> Response {
     told(Box::pin(try_token(call)).await)
 }
 
-/// With a password the name is the login name, without one it is the account or, where there is none of that id, the login
+/// With a password, the name is a login name. Without one, it is an account ID or, if no such account exists, a login
 /// name.
 async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
@@ -201,8 +201,8 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     Ok(Ack::Token(account, token))
 }
 
-/// The account of that id, else the one that logs in with that name in the domain: published versions of 2.0 know only the
-/// latter. Whether that one exists is not looked for here.
+/// Returns the account with this ID, or else the ID of this login name in the domain, without checking that it exists.
+/// Published versions of tim 2.0 support only login names.
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
     let is_login = operations::login_name(service, name, domain).is_some();
     match operations::account("name", name) {
@@ -274,8 +274,8 @@ async fn block(call: Call) -> Response {
     told(Box::pin(try_block(call)).await)
 }
 
-/// So many seconds from now; negative ones lift the block. None, or no time, block nobody and end the sessions: the reference tells whoever
-/// is online to leave with each such call.
+/// Blocks an account for a number of seconds. A negative number lifts the block. Zero or no duration only ends the
+/// sessions, because upstream tim logs the account out on every such call.
 async fn try_block(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let account = operations::account("account", &input.text("account")?)?;
     let seconds = input.optional_number("time")?.unwrap_or_default();
@@ -319,7 +319,7 @@ async fn who_is_online(Call { caller, .. }: Call) -> Response {
         after: None,
         separator: b'[',
     };
-    // Page by page as it is read: however many there are, few are in memory.
+    // Stream the list page by page, so that memory stays bounded.
     let pages = futures::stream::unfold(Some(listing), |listing| async {
         let (text, rest) = Box::pin(listing?.page()).await;
         Some((Ok::<_, Infallible>(text), rest))
@@ -328,16 +328,16 @@ async fn who_is_online(Call { caller, .. }: Call) -> Response {
     (kind, Body::from_stream(pages)).into_response()
 }
 
-/// A list of who is online, on its way to a caller.
+/// The state of a streamed list of online devices.
 struct Listing {
     service: Arc<Service>,
     after: Option<AccountId>,
-    /// What stands before the next address.
+    /// The byte before the next address.
     separator: u8,
 }
 
 impl Listing {
-    /// The next part of the text, one address per device, and what comes behind it.
+    /// Returns the next part of the response, with one address per device, and the state for the rest.
     async fn page(mut self) -> (Vec<u8>, Option<Self>) {
         let page = online::list(&self.service.runtime, self.after.as_ref(), ONLINE_PAGE).await;
         self.after = page.accounts.last().map(|(account, _)| account.clone());
@@ -359,7 +359,7 @@ impl Listing {
     }
 }
 
-/// 200 without a body, as with the reference, whatever is asked.
+/// Always responds with an empty 200, as upstream tim does.
 async fn probe(Call { caller, input }: Call) {
     let accounts = operations::accounts_among(&input.accounts("nodes").unwrap_or_default());
     if !accounts.is_empty() {
@@ -374,7 +374,7 @@ async fn system_message(call: Call) -> Response {
     told(Box::pin(try_system_message(call)).await)
 }
 
-/// Accounts in a list or in `TimNodes`, whichever generation writes.
+/// Accepts the recipients as a list or as `TimNodes`, to support both generations of backends.
 async fn try_system_message(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let accounts = operations::any_targets("nodes", &input.accounts("nodes")?)?;
     let message = tim::system_message(input.message("message")?)?;
@@ -388,8 +388,8 @@ async fn message(call: FrameCall) -> Response {
     told(Box::pin(try_message(call)).await)
 }
 
-/// In the name of the connection that the header `id` names. Without it the system speaks, as by `/timOsMessage`: the first
-/// versions of 2.0 had that here.
+/// Sends a message on behalf of the connection in the header `id`. Without that header it is a system message, like
+/// `/timOsMessage`, as in the first versions of tim 2.0.
 async fn try_message(call: FrameCall) -> Result<Ack, Problem> {
     let FrameCall {
         caller,

@@ -1,5 +1,6 @@
-//! Rosters and rooms: what the reference answers for rooms of its own, and the paths that it registers and leaves empty.
-//! Those have the names of the server API's arguments as fields: `fromnode` in whose name, `tonode`, `room`, `msg`.
+//! Rosters and rooms: the routes that upstream tim implements for its own rooms, and those that it registers but leaves
+//! empty. The latter use the server API's argument names as fields: `fromnode` (the account to act as), `tonode`,
+//! `room` and `msg`.
 
 use super::{Call, call, json, refused, told};
 use crate::access::{AdminState, Concerned};
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_node_service::Principal;
 
-/// What the audit calls an operation, and the operation.
+/// An operation and its name in the audit log.
 type What<T> = (&'static str, T);
 
 pub(super) fn router() -> Router<AdminState> {
@@ -69,7 +70,7 @@ async fn change_room(call: Call) -> Response {
 }
 
 async fn try_change_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
-    // Needed, and nothing more: it is the administrator who changes.
+    // The field is required but unused, because the administrator makes the change.
     rooms::actor("unode", &input.text("unode")?, None)?;
     let (room, given) = (input.text("gnode")?, input.room("roombean")?);
     let concerned = Concerned::default().room(&room);
@@ -79,7 +80,7 @@ async fn try_change_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
 }
 
 impl Call {
-    /// In whose name it is.
+    /// Returns the account to act as.
     fn actor(&self) -> Result<Principal, Problem> {
         let (name, domain) = (self.input.text("fromnode")?, self.input.optional_text("domain")?);
         rooms::actor("fromnode", &name, domain)
@@ -137,7 +138,7 @@ async fn banned(call: Call) -> Response {
     Box::pin(listed(&call, ("list_room_bans", room.map(List::Banned)))).await
 }
 
-/// A list as the server API has it: `{"nodelist": […]}`.
+/// Responds with a list in the server API's form: `{"nodelist": […]}`.
 async fn listed(call: &Call, (operation, which): (&'static str, Result<List, Problem>)) -> Response {
     let list = async {
         let name = call.input.text("fromnode")?;
