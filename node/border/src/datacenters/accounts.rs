@@ -17,7 +17,7 @@ use tim_proto::border::v1::{
 };
 use tonic::{Request, Response, Status};
 
-/// The most records in one request.
+/// Maximum records in one request.
 const RECORDS_MAX: u32 = 256;
 /// Transactions that one request runs concurrently.
 const MERGES_AT_ONCE: usize = 8;

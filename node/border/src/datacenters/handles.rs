@@ -1,4 +1,4 @@
-//! What every service and task between data centres is given: the node's handles, and the caller of a request.
+//! The handles that all services and tasks between data centres share, and the caller of a request.
 
 use std::sync::Arc;
 use tim_core::border::coordinates::Peer;
@@ -10,7 +10,7 @@ use tim_proto::peer::v1::SessionGossip;
 use tokio::sync::{Mutex, mpsc};
 use tonic::{Request, Status};
 
-/// Most session gossip messages that wait to be handled. Further ones stall their streams.
+/// Maximum queued session gossip messages. Further ones stall their streams.
 const INBOX_MAX: usize = 64;
 
 /// The handles that the modules share.

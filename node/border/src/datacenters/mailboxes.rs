@@ -23,9 +23,9 @@ const SHIPMENTS_MAX: usize = 64;
 const BUSY_INTERVAL: Duration = Duration::from_millis(50);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const BUSY_FOR: Duration = Duration::from_mins(1);
-/// The most pages of an owed mailbox before others get their turn.
+/// Maximum pages of an owed mailbox before others get their turn.
 const OWED_PAGES_MAX: usize = 4;
-/// The same in the sweep. It is enough for the largest mailbox.
+/// Maximum pages of a mailbox in the sweep, enough for the largest one.
 const SWEPT_PAGES_MAX: usize = 1 << 16;
 const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 /// The pause after each request of the sweep.

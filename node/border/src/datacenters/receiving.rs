@@ -66,7 +66,7 @@ struct Shared {
 /// A shipment whose events have been submitted.
 struct Submitted {
     outcomes: oneshot::Receiver<Vec<Outcome>>,
-    /// What remains if all submitted events are stored.
+    /// The answer and the heads left to check if all submitted events are stored.
     awaited: Awaited,
     _spans: Vec<Span>,
 }

@@ -24,9 +24,9 @@ pub(crate) use server::service;
 
 /// The pause per compared item while this data centre is syncing: at most 100,000 items per second.
 const PACE_SYNCING: Duration = Duration::from_micros(10);
-/// The same for a node's first pass, which may follow a restore: 20,000 per second.
+/// The pause per item in a node's first pass, which may follow a restore: 20,000 per second.
 const PACE_FIRST: Duration = Duration::from_micros(50);
-/// The same for all later passes: 1,000 per second.
+/// The pause per item in all later passes: 1,000 per second.
 const PACE_STEADY: Duration = Duration::from_millis(1);
 /// The mean pause between two passes.
 const REST_MS: u64 = 10_000;
@@ -68,7 +68,7 @@ async fn sweep_forever(runtime: &Runtime, data_centers: &DataCenters, peer: Memb
     }
 }
 
-/// What a syncing data centre has achieved with one peer.
+/// A syncing data centre's progress with one peer.
 #[derive(Debug, Clone, Copy)]
 enum Outcome {
     ProgressedAt(Instant),

@@ -1,6 +1,7 @@
 //! Decides whether this cluster and a peer both host a participant of a conversation.
 //!
-//! A stranger is refused here before anything is written. The commit checks the result again under the conversation's lock.
+//! Any other cluster is refused here before anything is written. The commit checks the result again under the
+//! conversation's lock.
 
 use super::Federation;
 use bytes::Bytes;
@@ -17,14 +18,14 @@ use tim_store::Host;
 const NOT_A_HOST: &str =
     "one of the two clusters is not known to host a participant; send a current host record";
 
-/// What a peer presents in addition to the stored state.
+/// The evidence that a peer presents in addition to the stored state.
 #[derive(Debug, Default)]
 pub(super) struct Evidence<'a> {
     /// Unverified host records.
     pub(super) records: &'a [Bytes],
     /// The host records that its events carry.
     pub(super) carried: Vec<Hosts>,
-    /// Members of the room that this cluster is said to host.
+    /// Members of the room that this cluster hosts, according to the peer.
     pub(super) invitees: &'a [Address],
     /// The addresses that its events admit to the room.
     pub(super) admitted: Vec<Address>,
@@ -152,7 +153,7 @@ impl Access {
         self.hosts.values().map(|host| &host.record)
     }
 
-    /// Returns what the commit needs to repeat the check.
+    /// Returns the data that the commit needs to repeat the check.
     pub(super) fn arrival(
         &self,
         peer: ClusterId,

@@ -25,7 +25,7 @@ pub(super) fn service(federation: &Federation) -> AttachmentsServer<Handler> {
     AttachmentsServer::new(Handler(federation.clone())).max_decoding_message_size(REQUEST_BYTES_MAX)
 }
 
-/// The details name this cluster's databases and stores.
+/// Hides the error's details, which name this cluster's databases and stores.
 fn unavailable<E>(_: E) -> Status {
     Status::unavailable("the attachment cannot be read; retry later")
 }

@@ -28,7 +28,7 @@ use tracing::Instrument;
 const RUNNING_MAX: usize = 32;
 /// The longest pause between two reads of the queue.
 const POLL_MS: i64 = 1_000;
-/// The shortest one, so that one read follows many finished tasks.
+/// The shortest pause between two reads, so that one read follows many finished tasks.
 const POLL_MIN: Duration = Duration::from_millis(10);
 /// The time limit of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_mins(5);
@@ -168,7 +168,8 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
     next
 }
 
-/// The other tasks wait for the user's other host. The user ends that wait with a new record.
+/// Returns whether a task gives up after [`EXPIRY_MS`]. The others wait for the user's other host, until the user
+/// publishes a new record.
 fn expires(kind: Kind) -> bool {
     matches!(kind, Kind::Announce | Kind::Copy | Kind::Withdraw)
 }

@@ -70,7 +70,7 @@ struct Submitted {
     reservations: Vec<Reservation>,
     /// The number of its events that were not submitted.
     skipped: usize,
-    /// What remains if all submitted events are stored.
+    /// The answer and the heads left to check if all submitted events are stored.
     awaited: Awaited,
 }
 

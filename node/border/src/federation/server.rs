@@ -95,7 +95,7 @@ async fn accept(
     Ok(PeerStream::new(stream, connection, ()))
 }
 
-/// Charges each call before its request is read, and tells the handler the caller.
+/// Charges each call before its request is read, and identifies the caller to the handler.
 #[derive(Clone)]
 struct Gate {
     routes: Routes,

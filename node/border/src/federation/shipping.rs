@@ -1,7 +1,7 @@
-//! Sends what this cluster owes to others.
+//! Ships this cluster's owed rows to other clusters.
 //!
-//! One node per database is its *gateway*. Its [`router`] turns the rows that commits have marked into one row per cluster, and
-//! wakes a [`worker`] for each. A worker exists only while its cluster is owed something.
+//! One node per database is its *gateway*. Its [`router`] turns the rows that commits have marked into one row per
+//! cluster, and wakes a [`worker`] for each. A worker exists only while its cluster is owed something.
 
 mod link;
 mod router;

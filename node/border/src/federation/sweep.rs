@@ -38,7 +38,7 @@ const LOOKUPS_MAX: usize = 4;
 pub(super) enum Compared {
     /// The peer does not know itself or this cluster as a holder.
     Refused,
-    /// The peer cannot read it just now.
+    /// The peer cannot read the conversation at the moment.
     Unavailable,
     Done {
         /// The peer's heads; none if it has no copy.

@@ -1,4 +1,4 @@
-//! The code that replication between data centres and federation have in common.
+//! Code shared by replication between data centres and by federation.
 
 pub(crate) mod answers;
 pub(crate) mod calls;

@@ -6,7 +6,7 @@ use tim_telemetry::{gauge, names};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Each database is counted by one node.
+/// Exports the count periodically. Each database is counted by one node.
 pub(super) async fn run(runtime: &Runtime) {
     let duplicates = gauge(&names::BORDER_ACCOUNT_DUPLICATES);
     loop {

@@ -61,7 +61,7 @@ struct Sender<'a> {
     peer: &'a Member,
     channel: Channel,
     database: &'a DatabaseName,
-    /// The end of the last page, unless that was the last of the pass.
+    /// The end of the previous page, unless that completed the pass.
     after: Option<OwedPosition>,
 }
 

@@ -26,7 +26,7 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETIRING_PAUSE_MAX: Duration = Duration::from_secs(8);
 /// A retiring peer counts as gone after it has been unreachable for this long.
 const GRACE: Duration = Duration::from_mins(1);
-/// The same if files are known to be missing.
+/// The grace period if files are known to be missing.
 const GRACE_WITH_FILES: Duration = Duration::from_mins(10);
 
 /// The result of a comparison.

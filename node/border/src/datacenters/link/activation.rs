@@ -10,7 +10,7 @@ pub(super) enum Activation {
     Join(DeploymentId),
 }
 
-/// `links` has an item for each of the topology's peers. The error says what is in the way.
+/// `links` has an item for each of the topology's peers. The error describes the obstacle.
 pub(super) fn decide(topology: &Topology, links: &[Link], holds_data: bool) -> Result<Activation, Report> {
     let peers = || topology.peers.iter().zip(links);
     let not_empty = |reason: String| {

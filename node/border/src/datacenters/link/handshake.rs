@@ -1,4 +1,4 @@
-//! What two data centres must agree on. Both ends run the same check.
+//! Checks the settings that two data centres must agree on. Both ends run the same check.
 
 use super::mismatch;
 use tim_catalogue::{Cause, Report, node as causes};

@@ -1,4 +1,5 @@
-//! The work of the control group's leader: activation, the initial copy, catching up, and cleaning up after retirements.
+//! The jobs of the control group's leader: activation, the initial copy, catching up, and cleaning up after
+//! retirements.
 
 use super::BorderLink;
 use super::activation::Activation;

@@ -21,7 +21,7 @@ pub(super) const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Why the record could not be brought up to date.
 #[derive(Debug)]
 pub(super) enum SyncError {
-    /// Try again.
+    /// A transient error.
     Unavailable(Report),
     /// The databases belong to another data centre. The node must stop.
     Identity(Report),

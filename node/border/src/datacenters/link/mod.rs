@@ -1,8 +1,8 @@
-//! The authenticated link between data centres, and this data centre's way through its phases.
+//! The authenticated link between data centres, and this data centre's phase transitions.
 //!
-//! Every node dials every peer ([`client`]) and accepts calls from any of their nodes ([`server`]). The phase and the members
-//! are stored in the databases ([`record`]), where every node polls them ([`lifecycle`]). The control group's leader makes
-//! the changes that need a single actor ([`leader`]).
+//! Every node dials every peer ([`client`]) and accepts calls from any of their nodes ([`server`]). The phase and the
+//! members are stored in the databases ([`record`]), where every node polls them ([`lifecycle`]). The control group's
+//! leader makes the changes that need a single actor ([`leader`]).
 
 mod activation;
 mod client;
@@ -37,9 +37,9 @@ use tokio::sync::{Mutex, watch};
 
 /// Longest time for TCP, TLS and HTTP/2 to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// An idle connection is pinged this often,
+/// Ping interval of an idle connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// and closed if there is no response within this time.
+/// A connection is closed if a ping gets no response within this time.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const CALLS_PER_CONNECTION_MAX: u32 = 1_024;
 /// HTTP/2 flow control. At a round trip of 400 ms a stream carries 20 MB/s.
@@ -52,7 +52,7 @@ pub struct BorderLink {
     border: Border,
     control: watch::Receiver<Arc<ControlStatus>>,
     config: ArcSwap<DataCenter>,
-    /// The error says why the key file is unusable.
+    /// The error explains why the key file is unusable.
     tls: ArcSwap<Result<Tls, Report>>,
     /// The newest record that a database has held. Locked while the databases are read and written.
     record: Mutex<Option<Record>>,

@@ -1,4 +1,4 @@
-//! Asks the nodes of this cluster how they are configured.
+//! Queries the configuration of this cluster's nodes.
 
 use futures::future::join_all;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
-//! What a data centre stores about itself and the members.
+//! The record that a data centre stores about itself and the members.
 //!
-//! Every field only grows, and [`Record::merge`] gives the same result in any order. So any node may write the record, and the
-//! copies in the databases converge without a lock that spans them.
+//! Every field only grows, and [`Record::merge`] gives the same result in any order. So any node may write the record,
+//! and the copies in the databases converge without a lock that spans them.
 
 use super::mismatch;
 use serde::{Deserialize, Serialize};

@@ -16,7 +16,7 @@ use tim_catalogue::{Report, configuration};
 use tim_node_runtime::datacenters::SharedTickets;
 use zeroize::Zeroizing;
 
-/// The name in every certificate. The handshake, not TLS, says which data centre is at the other end.
+/// The name in every certificate. The handshake, not TLS, identifies the data centre at the other end.
 pub(super) const SERVER_NAME: &str = "border.tim.invalid";
 const LABEL: &[u8] = b"tim border authority v1";
 const KEY_BYTES: usize = 32;

@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 /// The rendezvous key that selects the gateway.
 const GATEWAY_KEY: &[u8] = b"border sessions";
-/// Most messages that wait for one recipient. Further ones are dropped, and digests repair the loss.
+/// Maximum queued messages for one recipient. Further ones are dropped, and digests repair the loss.
 const QUEUE_MAX: usize = 512;
 
 struct Driver<'a> {

@@ -1,4 +1,4 @@
-//! What follows from a new host record: announcing it, logging it, and restating registers.
+//! The tasks that follow a new host record: announcing it, logging it, and restating registers.
 
 use super::{Attempt, Followers, Retry};
 use std::collections::BTreeSet;

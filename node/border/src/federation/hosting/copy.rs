@@ -117,7 +117,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// A change of the address's keys skips the conversations that are being copied, and no other host makes up for that.
+    /// Applies a change of the address's keys to a copied conversation. The change skips conversations that are being
+    /// copied, and no other host makes up for that.
     pub(super) async fn rekey(self, scope: Scope) -> Followers {
         if let Some(host) = self.host_in(&[Copying, Active]).await? {
             self.federation.service.acts_for(&host, scope).await?;
@@ -126,7 +127,7 @@ impl Attempt<'_> {
         Ok(Vec::new())
     }
 
-    /// Lasts as long as the room is being copied.
+    /// This task lasts as long as the room is being copied.
     pub(super) async fn accept(self, room: RoomName) -> Followers {
         let (scope, members) = (Scope::Room(room), Vec::new());
         let copy = [Work::Copy { scope, members }.of(self.address)];
@@ -250,7 +251,8 @@ impl Attempt<'_> {
         )
     }
 
-    /// The heads are fixed, so that the copy also completes while contacts keep writing.
+    /// Waits for the events up to `heads`. The heads are fixed, so that the copy completes even while contacts keep
+    /// writing.
     async fn await_heads(self, scope: Scope, heads: Vec<EventRef>) -> Result<Source, Retry> {
         let wanted = [(self.conversation(scope).id(), heads)];
         for _ in 0..ARRIVAL_POLLS {

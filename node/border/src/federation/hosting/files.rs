@@ -204,7 +204,7 @@ impl Attempt<'_> {
     }
 }
 
-/// The details name this cluster's databases.
+/// Hides the error's details, which name this cluster's databases.
 fn unavailable(error: impl std::fmt::Display) -> Status {
     tracing::debug!(%error, "cannot answer an offer of attachments");
     Status::unavailable("the attachments cannot be checked; retry later")

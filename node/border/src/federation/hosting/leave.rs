@@ -116,7 +116,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// The heads are fixed, so that the handover also completes while contacts keep writing.
+    /// Waits until the other host has the conversation's events. The heads are fixed, so that the handover completes
+    /// even while contacts keep writing.
     async fn await_receipt(
         self,
         host: &Host,

@@ -15,7 +15,7 @@ use tim_store::HostingState::{Active, Copying, Leaving};
 use tim_store::hosting_task::Work;
 use tonic::transport::Channel;
 
-/// What the other host has reported.
+/// The other host's response to a sync.
 pub(super) struct Synced {
     pub(super) state: State,
     /// The address's conversations, if they were requested.

@@ -19,7 +19,7 @@ use tim_store::hosting_task::{Kind, Task};
 use tim_store::{Host, HostingState};
 use tonic::{Request, Response, Status};
 
-/// The encoded size of a conversation's name, at most.
+/// Maximum encoded size of a conversation's name.
 const NAME_BYTES: usize = 70;
 
 pub(in crate::federation) fn service(federation: &Federation) -> HostingServer<Handler> {

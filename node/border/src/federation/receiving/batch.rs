@@ -19,7 +19,7 @@ type Slot = OwnedPermit<Result<ShipResponse, Status>>;
 
 #[derive(Default)]
 pub(super) struct Batch {
-    /// The place of each request's response, its ID and its number of shipments.
+    /// Each request's response slot, ID and number of shipments.
     pub(super) requests: Vec<(Slot, u64, usize)>,
     pub(super) shipments: Vec<Claim>,
     /// The charge against the peer's quota.

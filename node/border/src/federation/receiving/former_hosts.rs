@@ -21,7 +21,7 @@ struct Usage {
     bytes: usize,
 }
 
-/// What this node has accepted in the current period, by room and cluster.
+/// The usage that this node has accepted in the current period, by room and cluster.
 pub(super) struct FormerHosts(ExpiringCache<(ConversationId, ClusterId), Arc<Mutex<Usage>>>);
 
 impl Default for FormerHosts {

@@ -234,7 +234,7 @@ async fn count_requests(
             .filter(|host| !host.record.hosts.contains(&peer));
         if is_hosted_here(federation, host) {
             let databases = &federation.runtime.databases;
-            // Otherwise strangers could stall a move by filling the open requests at the new host.
+            // Otherwise non-friends could stall a move by filling the open requests at the new host.
             let hosting = host.and_then(|host| host.hosting.as_ref());
             if hosting.is_some_and(|hosting| hosting.state == HostingState::Copying) {
                 let listed = databases.listed(&recipient.account()).await;

@@ -1,7 +1,7 @@
-//! Counts the conversations that strangers have opened with a local address.
+//! Counts the conversations that non-friends have opened with a local address.
 //!
-//! A request is open while it awaits an answer. For a minute it also counts if it is withdrawn, declined or not committed yet, so
-//! that neither concurrent nor short-lived requests can flood a user's conversation list.
+//! A request is open while it awaits an answer. For a minute it also counts if it is withdrawn, declined or not
+//! committed yet, so that neither concurrent nor short-lived requests can flood a user's conversation list.
 
 use moka::sync::Cache;
 use parking_lot::Mutex;

@@ -19,9 +19,9 @@ const PARTICIPANT_BYTES: u64 = 4 << 10;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// Measuring takes at most this fraction of the time.
 const MEASURING_SHARE: u32 = 50;
-/// The same for counting older events.
+/// Counting older events takes at most this fraction of the time.
 const COUNTING_SHARE: u32 = 5;
-/// Also the time that the other nodes get to learn of a new feature level.
+/// Poll interval for counting older events. It also gives the other nodes time to learn of a new feature level.
 const COUNT_POLL: Duration = Duration::from_secs(30);
 const COUNT_INTERVAL: Duration = Duration::from_hours(1);
 
@@ -37,7 +37,7 @@ pub(super) struct Accepted<'a> {
 /// Why an event is not accepted.
 enum Obstacle {
     Quota(Full),
-    /// It has expired, and the peer is not trusted to say so.
+    /// The peer claims that it has expired, and is not trusted with that claim.
     Unproven,
 }
 
@@ -92,7 +92,8 @@ async fn reserve(
     let mut reservations = Vec::with_capacity(events.len());
     for event in events {
         let (payer, transfer) = (Payer::of_event(peer, event.header()), event.transfer());
-        // Any holder could withhold a message in this way, so it must be one that only a copy needs or that nobody owes.
+        // Any holder could withhold a message in this way, so it must be one that only a copy needs, or too old to be
+        // owed.
         let is_old = || event.id().mid.timestamp_ns() < clock::wall_ns() - OWED_FOR_NS;
         if matches!(transfer.body, Body::Expired(_))
             && !(databases.counts_remote_storage() && (access.serves_one_copy || is_old()))

@@ -1,4 +1,4 @@
-//! The holders of a gateway's conversations. They are cached, because a room's take a query over all its members.
+//! The holders of a gateway's conversations. They are cached, because finding a room's holders queries all its members.
 
 use crate::federation::Federation;
 use std::collections::{BTreeSet, HashMap};

@@ -26,7 +26,7 @@ const WINDOW: Window = Window {
     bytes: 1 << 20,
 };
 
-/// What a worker ships.
+/// The kind of rows that a worker ships.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Job {
     Events,

@@ -24,7 +24,7 @@ pub(in crate::federation) fn service(federation: &Federation) -> StatesServer<Se
 
 pub(in crate::federation) struct Server(Federation);
 
-/// What becomes of an item.
+/// The decision on a received item.
 enum Verdict {
     Merge(Role, Chat),
     /// The user's other host is ahead of the copy of the conversation.
