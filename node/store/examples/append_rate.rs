@@ -1,12 +1,12 @@
-//! How many messages per second the group commit stores.
+//! Measures the throughput of the group commit, in messages per second.
 //!
 //! ```text
 //! cargo run --profile local -p tim-store --example append_rate [-- DSN [SECONDS [PEERS]]]
 //! ```
 //!
-//! Without a DSN it uses a SQLite file in a temporary directory, with full sync as the nodes do. One home commits
-//! batch after batch, as a node does; payload 64 bytes, every batch over as many conversations as the first column
-//! says. With PEERS, it also writes the events and owed rows for so many other data centres.
+//! Without a DSN it uses a SQLite file in a temporary directory, with full sync like a node. One home commits batch
+//! after batch of 64-byte messages. The first column is the number of conversations per batch. With PEERS, it also
+//! writes the events and owed rows for that many other data centres.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -182,7 +182,7 @@ fn now_ns(start: Instant) -> i64 {
     1_700_000_000_000_000_000 + start.elapsed().as_nanos() as i64
 }
 
-#[allow(clippy::print_stdout, reason = "the figures are what this example is for")]
+#[allow(clippy::print_stdout, reason = "the example prints its results")]
 fn report(line: &str) {
     println!("{line}");
 }

@@ -1,11 +1,11 @@
-//! How many rows per second a repartition copies and compares.
+//! Measures how many rows per second a repartition copies and compares.
 //!
 //! ```text
 //! cargo run --profile local -p tim-store --example copy_rate -- SOURCE_DSN TARGET_DSN [MESSAGES]
 //! ```
 //!
-//! Both databases must be empty. It fills the source with messages of 64 bytes, then runs the steps that move the
-//! upper half of the slots, one after the other, without anybody else at the databases.
+//! Both databases must be empty. It fills the source with messages of 64 bytes, then runs the steps that move the upper
+//! half of the slots, with no other load on the databases.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -125,7 +125,7 @@ async fn fill(store: &Store, name: &DatabaseName, messages: usize) -> Result<()>
     Ok(())
 }
 
-/// The first two rounds make friends.
+/// The first two rounds are friend requests.
 fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
     let pair = [
         AccountId::new(format!("a{number}"))?,
@@ -167,7 +167,7 @@ fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
     })
 }
 
-#[allow(clippy::print_stdout, reason = "the figures are what this example is for")]
+#[allow(clippy::print_stdout, reason = "the example prints its results")]
 fn report(what: &str, rows: u64, start: Instant) {
     let seconds = start.elapsed().as_secs_f64();
     println!(

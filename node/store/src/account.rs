@@ -1,4 +1,4 @@
-//! Accounts: made once, found by their keyed id, with a sealed credential and a sealed profile.
+//! Accounts. A row is found by the keyed hash of the ID, and holds the encrypted credential and profile.
 
 mod address;
 mod devices;
@@ -31,16 +31,15 @@ pub use digest::AccountDigest;
 pub use encryption_keys::PutKeys;
 pub use record::Merged;
 
-/// An account as it is stored.
+/// A stored account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// Its id.
     pub id: AccountId,
-    /// The hash of its password in the form of the hash function (PHC string).
+    /// The password hash as a PHC string.
     pub password_hash: String,
-    /// When it was made, in Unix nanoseconds.
+    /// The creation time in Unix nanoseconds.
     pub created_ns: i64,
-    /// The profile in the caller's own form; empty for a fresh account.
+    /// The profile, encoded by the caller. Empty for a new account.
     pub profile: Vec<u8>,
     /// When its sessions and login tokens were last revoked, in Unix milliseconds; 0 if never.
     pub revoked_ms: i64,
@@ -73,20 +72,17 @@ impl Account {
     }
 }
 
-/// What the database has under an account's id.
+/// The result of looking up an account ID.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum AccountRow {
-    /// Nothing.
     #[default]
     Missing,
-    /// The account was deleted.
     Deleted,
-    /// The account.
     There(Account),
 }
 
 impl AccountRow {
-    /// The account, if it is there.
+    /// Returns the account unless it is missing or deleted.
     #[must_use]
     pub fn account(&self) -> Option<&Account> {
         match self {
@@ -96,12 +92,11 @@ impl AccountRow {
     }
 }
 
-/// What became of the making of an account.
+/// The result of [`Database::create_account`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Created {
-    /// It is new.
     New,
-    /// There is one of that id already, or there was one that has been deleted; nothing was changed.
+    /// The ID belongs to an existing or deleted account. Nothing was changed.
     Exists,
 }
 
@@ -114,7 +109,7 @@ struct Stored {
     version: i64,
 }
 
-/// The sealed form of the credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
+/// The encrypted credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
 /// The stamps and the name binding come last. A 0.2.0 node drops the binding when it rewrites the row.
 #[derive(Serialize, Deserialize)]
 struct Credential {
@@ -155,10 +150,7 @@ impl Credential {
 }
 
 impl Database {
-    /// Makes an account; of two that try, one succeeds.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be there.
+    /// Creates an account. Of concurrent attempts, one succeeds.
     pub async fn create_account(&self, epoch: Epoch, account: &Account) -> Result<Created, StoreError> {
         let row = &self.account_row(account, None, 1)?;
         self.transact(Access::Write, &move |mut transaction| {
@@ -179,10 +171,7 @@ impl Database {
         .await
     }
 
-    /// Finds an account.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns an account unless it is missing or deleted.
     pub async fn find_account(
         &self,
         epoch: Epoch,
@@ -200,10 +189,7 @@ impl Database {
         .await
     }
 
-    /// Whether there was such an account that has been deleted, or is just being.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns whether an account has been deleted or is being deleted.
     pub async fn is_deleted(&self, epoch: Epoch, account: &AccountId) -> Result<bool, StoreError> {
         let key = self.keys().account(account);
         let slot = placement::slot(account.as_bytes()).0 as i32;
@@ -224,10 +210,7 @@ impl Database {
         .await
     }
 
-    /// Finds accounts, and those that were deleted, in one query however many are asked.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the row of each account, including deleted ones, in one query.
     pub async fn find_accounts(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -243,9 +226,6 @@ impl Database {
 
     /// Returns the security stamps of accounts in one query, without reading their profiles. An account that is missing or
     /// deleted has none.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn security_stamps(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -259,11 +239,8 @@ impl Database {
         .await
     }
 
-    /// Changes an account under its lock, so that of two changes neither is lost. `change` says whether there is
-    /// something to write. The account as it is afterwards; `None` if there is none.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be changed.
+    /// Changes an account under its row lock, so that no concurrent change is lost. `change` returns whether there is
+    /// anything to write. Returns the account afterwards, or `None` if it does not exist.
     pub async fn change_account(
         &self,
         epoch: Epoch,
@@ -274,11 +251,8 @@ impl Database {
             .await
     }
 
-    /// Like [`Self::change_account`], but states what a different hash means. That decides between concurrent changes in
-    /// several data centres.
-    ///
-    /// # Errors
-    /// As for [`Self::change_account`].
+    /// Like [`Self::change_account`], but states what a different hash means. That decides between concurrent changes
+    /// in several data centres.
     pub async fn change_account_as(
         &self,
         epoch: Epoch,
@@ -330,8 +304,8 @@ impl Database {
         ])
     }
 
-    /// Reads credential, profile and version from the columns that begin at `column`; nothing of an account that was
-    /// deleted, whose credential is empty.
+    /// Decodes the credential, profile and version from `column` on. Returns `None` for a deleted account, whose
+    /// credential is empty.
     fn opened_account(
         &self,
         key: &RowKey,

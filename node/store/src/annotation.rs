@@ -121,8 +121,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of the `erased`
-    /// ones among them. Returns the places of the latter annotations' entries.
+    /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of
+    /// the `erased` ones among them. Returns the positions of the latter annotations' entries.
     pub(crate) async fn scrub_annotations(
         &mut self,
         (slot, conversation): (Slot, &RowKey),

@@ -1,9 +1,9 @@
-//! The group commit: submissions to many conversations, decided and stored in one transaction.
+//! The group commit: validates and stores submissions to many conversations in one transaction.
 //!
-//! The order inside is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, entries that
-//! are there already, the decision, the writes, the members' cursors. The number of statements depends on neither the
-//! number of conversations nor, but for the size of an INSERT, on the number of messages. Only grants and member lists
-//! take statements of their own. On PostgreSQL, ordinary messages skip the reads ([`cached`]).
+//! The order is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, duplicate lookup,
+//! the decision, the writes, the members' cursors. The number of statements is independent of the number of
+//! conversations and, up to the size limit of an INSERT, of messages. Only grants and member lists take statements of
+//! their own. On PostgreSQL, ordinary messages skip the reads ([`cached`]).
 
 mod annotations;
 mod cached;
@@ -36,7 +36,7 @@ use crate::transaction::{Backoff, Transaction};
 use events::Decided;
 use load::{Loaded, Target, at};
 
-/// After so many failures together every conversation gets a transaction of its own, so that one cannot hold up the
+/// After this many failures of the shared transaction, each conversation gets its own, so that one cannot block the
 /// others.
 const FAILURES_TOGETHER: u32 = 2;
 
@@ -49,7 +49,7 @@ pub struct AppendTime {
     pub event_ns: i64,
 }
 
-/// A conversation's batch with what is the same in every attempt: its keys, and the sealed bodies.
+/// A conversation's batch with the parts that every attempt reuses: its row keys and encrypted bodies.
 #[derive(Clone)]
 struct Prepared<'a> {
     batch: &'a ConversationBatch,
@@ -63,11 +63,11 @@ struct Prepared<'a> {
 #[derive(Clone)]
 struct PreparedMessage {
     client_key: Option<RowKey>,
-    /// The sealed part of its entry; of a room or an event it is made with the decision.
+    /// The encrypted part of its entry. For a room or an event, it is computed after the decision.
     sealed: Option<Vec<u8>>,
 }
 
-/// What a failed or finished append means to the home.
+/// Converts the result of an append into the home's [`BatchResult`].
 #[must_use]
 pub fn batch_result(result: Result<Vec<ConversationOutcome>, StoreError>) -> BatchResult {
     match result {
@@ -78,18 +78,18 @@ pub fn batch_result(result: Result<Vec<ConversationOutcome>, StoreError>) -> Bat
 }
 
 impl Database {
-    /// Decides and stores batches of conversations whose ranges this database holds; `now_ns` is the wall clock in
-    /// Unix nanoseconds. One outcome per batch, in order.
+    /// Validates and stores batches of conversations whose ranges this database holds. `now_ns` is the wall clock in
+    /// Unix nanoseconds. Returns one outcome per batch, in order.
     ///
-    /// When it is dropped while it runs, the outcome is unknown as with [`StoreError::CommitInDoubt`]: all of a
-    /// transaction or nothing is stored, its locks go with it, and the same batches may be run again.
+    /// If the future is dropped, the outcome is unknown, as after [`StoreError::CommitInDoubt`]. Each transaction is
+    /// atomic and releases its locks, and the same batches may be run again.
     ///
-    /// A message that is larger than [`crate::MAX_BODY_BYTES`] is refused alone, the others are stored; whoever takes
-    /// messages from clients refuses it before.
+    /// A message larger than [`crate::MAX_BODY_BYTES`] is refused without affecting the others. Callers refuse it
+    /// earlier.
     ///
     /// # Errors
-    /// [`StoreError::CommitInDoubt`]: perhaps stored; run the same batches again, with the same expected versions.
-    /// Anything else: nothing was stored.
+    /// After [`StoreError::CommitInDoubt`] the batches may be stored: run them again with the same expected versions.
+    /// After any other error, nothing was stored.
     pub async fn append(
         &self,
         batches: &[ConversationBatch],
@@ -103,9 +103,6 @@ impl Database {
     }
 
     /// [`Self::append`] with a separate time for events.
-    ///
-    /// # Errors
-    /// As for [`Self::append`].
     pub async fn append_at(
         &self,
         batches: &[ConversationBatch],
@@ -122,7 +119,8 @@ impl Database {
             let prepared: Result<Vec<_>, _> = batches.iter().map(|batch| self.prepare_batch(batch)).collect();
             let all: Vec<&ConversationBatch> = batches.iter().collect();
             match prepared {
-                // The second would be judged by a state that the first is about to change.
+                // The second batch of a conversation would be validated against a state that the first is about to
+                // change.
                 Ok(_) if has_twice(batches) => self.append_one_by_one(&all, now).await,
                 Ok(prepared) => self.append_together(&prepared, now).await,
                 Err(_) if batches.len() > 1 => self.append_one_by_one(&all, now).await,
@@ -154,8 +152,8 @@ impl Database {
         }
     }
 
-    /// Whether another division of the batch could help: a deadlock that repeats, or a row that the engine refuses.
-    /// A busy SQLite file has nothing to do with what is written.
+    /// Returns whether splitting the batch could help, as with a repeated deadlock or a row that the engine rejects. A
+    /// busy SQLite file is independent of what is written.
     fn may_be_one_conversation(&self, error: &StoreError, failures: u32) -> bool {
         match error {
             StoreError::Contention { .. } => failures >= FAILURES_TOGETHER && self.engine() != Engine::Sqlite,
@@ -183,8 +181,8 @@ impl Database {
                 }
                 Err(error) if error.changed() == Changed::Perhaps => return Err(error),
                 Err(error) => {
-                    // The others are committed, so the call as a whole cannot fail any more. For this conversation
-                    // nothing was written, which is what a conflict says: it is opened anew and sent again in order.
+                    // Other conversations are committed, so the call as a whole must not fail. Nothing was written for
+                    // this one. A conflict makes its home reload it and resend in order.
                     tracing::warn!(database = %self.name(), %error, "failed to write a conversation");
                     let known = vec![None; batch.submissions.len()];
                     outcomes.push(ConversationOutcome::Conflict { known });
@@ -244,7 +242,7 @@ impl Database {
             .map(|submission| {
                 let client_key = self.client_key(submission);
                 let sealed = match submission.operation {
-                    // Who is told is known only when it is decided.
+                    // The audience is known only after the decision.
                     Operation::Room(_) | Operation::Pin => None,
                     operation if replicates || operation.on_keys().is_some() => None,
                     _ => Some(self.seal_entry(&conversation, submission)?),
@@ -262,7 +260,7 @@ impl Database {
     }
 }
 
-/// What one attempt has decided.
+/// The decisions of one attempt.
 struct Outcomes {
     outcomes: Vec<ConversationOutcome>,
     /// Whether there is anything to commit.
@@ -324,7 +322,7 @@ impl Transaction {
     }
 }
 
-/// What was read for one conversation.
+/// The locked rows of one conversation.
 struct Locked<'a> {
     loaded: &'a Loaded,
     place: usize,

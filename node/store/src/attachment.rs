@@ -49,7 +49,6 @@ pub struct Attachment {
     pub id: MessageKey,
     /// The only conversation in which it may be sent.
     pub conversation: ConversationId,
-    /// The file name.
     pub name: String,
     /// The media type that the uploader declared.
     pub media_type: String,
@@ -57,7 +56,6 @@ pub struct Attachment {
     pub size: u64,
     /// When it may be deleted unless a message carries it, in Unix milliseconds.
     pub expires_ms: i64,
-    /// How far the upload has come.
     pub state: AttachmentState,
     /// The version that was read, or 0 for a new record.
     #[serde(skip)]
@@ -223,9 +221,6 @@ impl Store {
 
 impl Database {
     /// Returns a record.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn find_attachment(
         &self,
         epoch: Epoch,
@@ -248,10 +243,8 @@ impl Database {
         .await
     }
 
-    /// Writes a record unless it has been changed or deleted since it was read. Returns its new version if it was written.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be written.
+    /// Writes a record unless it has been changed or deleted since it was read. Returns its new version if it was
+    /// written.
     pub async fn replace_attachment(
         &self,
         epoch: Epoch,
@@ -283,9 +276,6 @@ impl Database {
     }
 
     /// Deletes a record, unless a repartition is copying its range.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn delete_attachment(
         &self,
         epoch: Epoch,

@@ -22,12 +22,9 @@ const COLUMNS: [Column; 4] = [
 ];
 
 impl Database {
-    /// Returns for each conversation at most so many entries that directly follow the given one. The caller bounds their total.
-    /// Each result ends before the first entry that is missing, unreadable or over 8 KiB, and is empty if a fence refuses;
-    /// [`Self::entries_after`] handles those cases.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns, for each conversation, up to the given number of entries that directly follow the given one. The caller
+    /// bounds their total. Each result ends before the first entry that is missing, unreadable or over 8 KiB, and is
+    /// empty if a fence refuses; [`Self::entries_after`] handles those cases.
     pub async fn first_entries(
         &self,
         ranges: &[(ConversationId, Epoch, Seq, u64)],

@@ -32,14 +32,14 @@ pub struct Batch {
     pub rows: Vec<Vec<Cell>>,
 }
 
-/// What the databases record outside their ranges.
+/// The state that the databases record outside their ranges.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// The active feature level.
     pub level: FeatureLevel,
     /// The generation of the oldest storage key that a row may have.
     pub oldest_key: u32,
-    /// The generation of the newest.
+    /// The generation of the newest storage key that a row may have.
     pub newest_key: u32,
     /// See [`Store::account_rule_check`].
     pub account_rule: Option<Vec<u8>>,

@@ -1,4 +1,4 @@
-//! Blocked accounts: until when an account may not log in. An account without a row, or whose time has come, may.
+//! Account blocks. An account may not log in until its block expires. Without a row, it is not blocked.
 
 use sea_orm::QueryResult;
 use tim_core::id::{AccountId, Epoch};
@@ -17,26 +17,25 @@ use crate::statement::{Cell, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Most blocks in one page of a list.
+/// The most blocks in one page.
 pub const MAX_LISTED_BLOCKS: u32 = 1_000;
 
 /// A blocked account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// Which account.
     pub account: AccountId,
-    /// Until when, in Unix milliseconds.
+    /// The end of the block, in Unix milliseconds.
     pub until_ms: i64,
 }
 
-/// Which blocks are listed.
+/// The filter of [`Database::list_blocks`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockQuery {
-    /// Those that are in force at this time, in Unix milliseconds.
+    /// Only blocks that are active at this time, in Unix milliseconds.
     pub now_ms: i64,
-    /// Of those the ones that were said later than this by the clock of whoever said them; 0 is all.
+    /// Only blocks that were set after this time, by the clock of the node that set them. 0 selects all.
     pub said_after_ms: i64,
-    /// Where the page begins; at the beginning without it.
+    /// The start of the page; `None` for the first.
     pub after: Option<BlockCursor>,
 }
 
@@ -48,10 +47,7 @@ pub struct BlockCursor {
 }
 
 impl Database {
-    /// Blocks an account until a time, whatever was said before; a time that is over lifts the block.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Blocks an account until a time, replacing any earlier block. A time in the past lifts the block. Safe to repeat.
     pub async fn block_account(&self, epoch: Epoch, block: &Block, now_ms: i64) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -69,10 +65,7 @@ impl Database {
         .await
     }
 
-    /// Until when an account is blocked; `None` when it is not.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns the end of an account's block, or `None` if it is not blocked.
     pub async fn blocked_until(
         &self,
         epoch: Epoch,
@@ -92,9 +85,6 @@ impl Database {
     }
 
     /// Returns whether each account is blocked, with one query.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn are_blocked(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -125,10 +115,7 @@ impl Database {
         .await
     }
 
-    /// A page of the accounts that are blocked, and where the next one begins, if there is one.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns a page of active blocks, and the cursor for the next one.
     pub async fn list_blocks(
         &self,
         query: BlockQuery,
@@ -199,7 +186,8 @@ impl Transaction {
             Cell::bytes(&key),
             Cell::Number(until_ms),
             Cell::Bytes(self.database.seal(place(&[&key]), account.as_bytes())?),
-            // Never lower than one that was swept: what was copied elsewhere must not win over it.
+            // The version is a timestamp, so it exceeds that of a swept row, whose copy in another database must not
+            // win.
             Cell::Number(before.map_or(now_ms, |before| now_ms.max(before + 1))),
         ];
         self.upsert(&ACCOUNT_BLOCK, vec![row]).await
@@ -223,7 +211,7 @@ impl Transaction {
     }
 
     async fn blocks(&self, query: BlockQuery) -> Result<(Vec<Block>, Option<BlockCursor>), StoreError> {
-        // Rows of a range that is elsewhere, or on its way here, are told by the database that has it.
+        // Rows of a range that has moved away or is still incoming are listed by the database that serves it.
         let fences = self.all_fences().await?;
         let is_here = |slot: i32| {
             let fence = fences

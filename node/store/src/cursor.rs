@@ -1,4 +1,4 @@
-//! Moving delivered cursors: batched, each conditional on the value its session saw last.
+//! Advances delivery cursors in batches. Each update is a compare-and-swap on the value that its session saw last.
 
 mod conditional;
 
@@ -21,36 +21,33 @@ use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// One cursor to be moved.
+/// One cursor update.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CursorAdvance {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub epoch: Epoch,
-    /// Whose cursor.
     pub account: AccountId,
-    /// Of which class of devices.
     pub class: DeviceClass,
-    /// The value the caller saw. Where the class has no row yet it is where the class begins.
+    /// The value that the caller saw. If the class has no row yet, its starting position.
     pub from: Seq,
-    /// The new value. Equal to `from` it only makes the row, so that the class keeps where it began.
+    /// The new value. If it equals `from`, the row is only created, which fixes the class's starting position.
     pub to: Seq,
 }
 
-/// What became of one cursor.
+/// The result of one cursor update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Advanced {
-    /// It stands at the new value.
+    /// The cursor has the new value.
     Moved,
-    /// It stood elsewhere than the caller believed, and stays there.
+    /// The cursor had this value instead of the expected one, and is unchanged.
     Elsewhere(Seq),
 }
 
 /// The condition under which an existing cursor moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// It stands at [`CursorAdvance::from`].
+    /// It is at [`CursorAdvance::from`].
     Local,
     /// It is behind [`CursorAdvance::to`], which this data centre has confirmed.
     Foreign(DataCenterNumber),
@@ -66,10 +63,8 @@ impl Rule {
 }
 
 impl Database {
-    /// Moves cursors; one answer each, in order.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] the cursors are read again.
+    /// Advances cursors. Returns one result each, in order. After [`StoreError::CommitInDoubt`], read the cursors
+    /// again.
     pub async fn advance_cursors(
         &self,
         advances: &[CursorAdvance],
@@ -210,7 +205,7 @@ impl Transaction {
         }
     }
 
-    /// Locks and reads the member rows of those that are to be read, in key order.
+    /// Returns the query that locks and reads the selected member rows in key order.
     fn member_query(&self, rows: &[MemberKey], is_read: impl Fn(usize) -> bool) -> Option<Query> {
         let mut order: Vec<usize> = (0..rows.len()).filter(|place| is_read(*place)).collect();
         order.sort_unstable_by_key(|place| &rows[*place]);
@@ -249,7 +244,7 @@ impl Transaction {
         })
     }
 
-    /// What [`Self::member_query`] has found, by the key of the row.
+    /// Decodes the result of [`Self::member_query`].
     fn members_held(
         &self,
         rows: &[MemberKey],

@@ -1,23 +1,23 @@
-//! Deleting an account: the steps, each one transaction at one database, each of which may be done again.
+//! Account deletion. Each step is one transaction on one database, and is safe to repeat.
 //!
 //! ```text
-//! begin_deletion          the account's partition: the durable task, and from then on nobody logs in
-//! detach_from_chat,       each conversation of its list: no relation, no membership, no rank
+//! begin_deletion          stores the task in the account's partition, and disables logins
+//! detach_from_chat,       removes relations, membership and rank in each listed conversation
 //!   detach_from_room
-//! erase_entries           what it has sent, with its edits and reactions, page by page
-//! remove_grants           its key material
-//! remove_traces           its cursors, its member state and its row in the room
-//! hide_history            if the id becomes free: what it has received, from the next owner
-//! remove_listing          the entry in its own list; that of the other account leads to what that one has said
-//! remove_conversation     its conversations with the system and with itself
-//! finish_deletion         its block, its keys, and the task itself
+//! erase_entries           erases its messages, edits and reactions, page by page
+//! remove_grants           removes its key material
+//! remove_traces           removes its cursors, its member state and its row in the room
+//! hide_history            if the ID becomes free, hides received messages from the next owner
+//! remove_listing          removes the entry in its own list; the peer's entry stays, for the peer's messages
+//! remove_conversation     removes its conversations with the system and with itself
+//! finish_deletion         removes its block, its keys and the task
 //! ```
 //!
-//! What remains of the account is one row: its keyed id with an empty credential, so that nobody else gets the id. Of
-//! users of another system only the rows of `hide_history` remain ([`DeletedId::Free`]).
+//! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an external user,
+//! only the rows of `hide_history` remain ([`DeletedId::Free`]).
 //!
-//! Rows cannot simply go while a repartition copies their range: the other side would keep them. Steps that remove rows
-//! say [`Removal::Copying`] there and are done again later; what hides or overwrites content is done at once.
+//! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps that delete
+//! rows then return [`Removal::Copying`] and are retried later. Steps that hide or overwrite content run at once.
 
 mod entries;
 mod freed_id;
@@ -46,32 +46,31 @@ use crate::transaction::{Transaction, summary};
 pub use removal::Removal;
 pub use room::Detached;
 
-/// Most deletions that one list names; the others come when those are done.
+/// The most deletions that one call lists. The others follow when these are done.
 pub const MAX_LISTED_DELETIONS: u32 = 1_000;
 
-/// What becomes of the id of an account when the deletion ends.
+/// Whether a deleted account's ID can be reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletedId {
-    /// Nobody gets it again: its row stays, with an empty credential.
+    /// The ID is never reused. Its row stays, with an empty credential.
     Taken,
-    /// It is not ours to keep: the row goes, and whoever it belongs to may come back as somebody new.
+    /// The ID belongs to an external user database. The row is deleted, and the ID may return as a new account.
     Free,
 }
 
 /// An account that is being deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deletion {
-    /// Which account.
     pub account: AccountId,
-    /// Since when, in Unix milliseconds by the clock of whoever has begun it.
+    /// The start of the deletion in Unix milliseconds, by the clock of the node that began it.
     pub begun_ms: i64,
-    /// What becomes of what it has sent.
+    /// The policy for the account's sent messages.
     pub sent: SentMessages,
     /// Whether another data centre began it. Only that one sends webhooks.
     pub foreign: bool,
 }
 
-/// The sealed part of the task. `foreign` follows it if it is true.
+/// The encrypted part of the task. `foreign` follows it if it is true.
 #[derive(Serialize, Deserialize)]
 struct Task {
     account: AccountId,
@@ -87,12 +86,10 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 }
 
 impl Database {
-    /// Begins to delete an account: what is needed to log in and the profile go, the task is written. Of one that is
-    /// begun already, the task as it stands; to erase what was to be kept counts. Nothing where there is no such account
-    /// (any more), unless `unknown_too`: of users of another system, only what they left is here.
+    /// Begins to delete an account: removes its credential and profile, and stores the task. Safe to repeat.
     ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// If a task exists, it is returned; a request to erase sent messages overrides one to keep them. Returns `None` if
+    /// the account does not exist, unless `unknown_too` is set, which is for external users, who have no account row.
     pub async fn begin_deletion(
         &self,
         epoch: Epoch,
@@ -110,10 +107,7 @@ impl Database {
         .await
     }
 
-    /// The accounts of this database that are being deleted, at most [`MAX_LISTED_DELETIONS`].
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns up to [`MAX_LISTED_DELETIONS`] pending deletions of this database.
     pub async fn deletions(&self) -> Result<Vec<Deletion>, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
@@ -124,10 +118,7 @@ impl Database {
         .await
     }
 
-    /// Ends what two accounts are to each other, blocks included.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Resets the relations of a direct conversation, including blocks. Safe to repeat.
     pub async fn detach_from_chat(
         &self,
         epoch: Epoch,
@@ -313,7 +304,7 @@ impl Transaction {
         rows.iter().map(|row| self.database.deletion(row, 1)).collect()
     }
 
-    /// What a SELECT of rows that are about to be written ends with.
+    /// Returns the suffix that makes a SELECT lock its rows for writing.
     pub(crate) fn row_lock(&self) -> &'static str {
         match self.engine() {
             Engine::Sqlite => "",
@@ -321,7 +312,7 @@ impl Transaction {
         }
     }
 
-    /// Locks the row of a conversation and reads it with its replica, but without its room; whether it is one.
+    /// Locks and reads a conversation's row with its replica, but without its room. Also returns whether it is a room.
     pub(crate) async fn lock_conversation(
         &self,
         conversation: &ConversationId,
@@ -360,7 +351,8 @@ impl Transaction {
         Ok(Some((state, is_room)))
     }
 
-    /// The next row of a conversation, with other relations: whoever is its home meets a conflict and reads it anew.
+    /// Returns the next version of a conversation's row, with new relations. Its home then gets a conflict and reloads
+    /// it.
     fn conversation_row(
         &self,
         conversation: &ConversationId,

@@ -1,5 +1,4 @@
-//! What people want to know of a database: its size, its schema, how much is in it. Asked rarely, never on the way of a
-//! message.
+//! Database statistics: size, schema version and message count. They are queried rarely, and never on the message path.
 
 use std::time::Duration;
 
@@ -13,14 +12,12 @@ use crate::read::number;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Most conversations whose heads are summed up: a file with more leaves the sum unknown, as reading them all takes long.
+/// The most conversations whose heads are summed. With more, the query would be slow, so the count stays unknown.
 pub const COUNTED_CONVERSATIONS_MAX: u64 = 500_000;
 
 impl Database {
-    /// Bytes that the database takes, indexes included. MySQL and MariaDB estimate them.
-    ///
-    /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    /// Returns the database's size, including indexes. MySQL and MariaDB estimate it. Fails with
+    /// [`StoreError::Timeout`] after `timeout`.
     pub async fn size_bytes(&self, timeout: Duration) -> Result<u64, StoreError> {
         let (table, text) = match self.engine() {
             Engine::Sqlite => (
@@ -38,10 +35,8 @@ impl Database {
         Ok(row.first().copied().unwrap_or(0))
     }
 
-    /// How many migrations the database has seen: the number of its schema.
-    ///
-    /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    /// Returns the schema version, which is the number of applied migrations. Fails with [`StoreError::Timeout`] after
+    /// `timeout`.
     pub async fn schema_number(&self, timeout: Duration) -> Result<u64, StoreError> {
         let row = self
             .figures(timeout, "tim_migration", "SELECT COUNT(*) FROM tim_migration", 1)
@@ -49,11 +44,10 @@ impl Database {
         Ok(row.first().copied().unwrap_or(0))
     }
 
-    /// How many messages its conversations hold, requests of friendship included; `None` where it would take long to
-    /// find out: in a large file, and at a server, which all nodes would ask for the same.
+    /// Returns the number of messages, including friend requests. Fails with [`StoreError::Timeout`] after `timeout`.
     ///
-    /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    /// Returns `None` where counting is expensive: in a large SQLite file, and on a server, where every node would run
+    /// the same query.
     pub async fn message_count(&self, timeout: Duration) -> Result<Option<u64>, StoreError> {
         if self.engine() != Engine::Sqlite {
             return Ok(None);
@@ -71,7 +65,7 @@ impl Database {
         })
     }
 
-    /// The first columns of the only row of an answer.
+    /// Returns the first columns of a query's only row.
     async fn figures(
         &self,
         timeout: Duration,

@@ -1,5 +1,6 @@
-//! A database of somebody else, in which statements of theirs are asked: a pool with limits, parameters bound as text, answers
-//! of a few columns read by their types. Nothing of ours is in it, so nothing is migrated, sealed or fenced.
+//! An external database on which the administrator's statements run. It has a bounded pool, binds parameters as text,
+//! and decodes a few result columns by their types. It holds none of the cluster's data, so there are no migrations,
+//! encryption or fences.
 
 mod rejection;
 mod value;
@@ -21,13 +22,12 @@ use crate::statement::placeholders;
 use value::Decoder;
 pub use value::{ForeignValue, Reads};
 
-/// Why there is no answer. The texts hold no parameter.
+/// Why a query failed. The messages never contain a parameter.
 #[derive(Debug, thiserror::Error)]
 pub enum ForeignError {
-    /// No answer in time.
     #[error("no response within {} ms", .0.as_millis())]
     Timeout(Duration),
-    /// The database, or the driver, said no.
+    /// The database or the driver returned an error.
     #[error("{0}")]
     Refused(#[from] DbErr),
     /// A parameter or a row made the statement fail, with this error code. The database itself works.
@@ -36,21 +36,21 @@ pub enum ForeignError {
     /// The result has too few columns.
     #[error("result column {0} is missing")]
     Column(usize),
-    /// More rows than are taken.
+    /// The result has more rows than this limit.
     #[error("more than {0} rows")]
     TooMany(usize),
 }
 
-/// Why a statement cannot be used, found out without running it. The texts hold no parameter.
+/// Why a statement failed its check, which does not run it. The messages never contain a parameter.
 #[derive(Debug, thiserror::Error)]
 pub enum StatementError {
-    /// Nobody could be asked; nothing is known about the statement. Trying again may help.
+    /// The database is unreachable, so the statement is unchecked. A retry may help.
     #[error("{0}")]
     Unreachable(String),
-    /// The database does not take it. It will not until the statement or the tables are changed.
+    /// The database rejects the statement, until it or the tables are changed.
     #[error("{0}")]
     Refused(String),
-    /// Its answers have too few columns; so many they have.
+    /// The result has only this many columns.
     #[error("the statement returns {0} columns")]
     Columns(usize),
     /// A column has a type that cannot be read for its purpose.
@@ -105,7 +105,7 @@ enum Connections {
     Server(Pool),
 }
 
-/// A pool of connections to it. Cloning is cheap.
+/// A connection pool for an external database. Cloning is cheap.
 #[derive(Debug, Clone)]
 pub struct Foreign {
     pool: Connections,
@@ -115,10 +115,10 @@ pub struct Foreign {
 }
 
 impl Foreign {
-    /// Makes a pool without connecting. Must be called inside a tokio runtime.
+    /// Creates a pool without connecting. Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// A DSN that is not understood.
+    /// The DSN is invalid.
     pub fn open(dsn: &str, connections: u32, timeout: Duration, rows_max: usize) -> Result<Self, BadDsn> {
         let dsn: Dsn = dsn.parse()?;
         let pool = match &dsn.target {
@@ -152,10 +152,7 @@ impl Foreign {
         })
     }
 
-    /// The rows of an answer, each with so many columns; parameters are bound, never spliced.
-    ///
-    /// # Errors
-    /// See [`ForeignError`].
+    /// Runs a query and returns the first `columns` columns of each row. Parameters are bound, never interpolated.
     pub async fn rows(
         &self,
         text: &str,
@@ -184,16 +181,14 @@ impl Foreign {
             }
             rows
         };
-        // The future is dropped when its time is up, and with it the connection.
+        // A timeout drops the future, and with it the connection.
         let read = tokio::time::timeout(self.timeout, Box::pin(read));
         read.await.map_err(|_| ForeignError::Timeout(self.timeout))?
     }
 
-    /// Whether a statement with so many parameters is taken, and gives the columns that are read. It is prepared, not run.
-    /// What the database does not know before (SQLite, the type of what is computed) is not judged.
-    ///
-    /// # Errors
-    /// See [`StatementError`].
+    /// Checks that the database accepts a statement with this many parameters, and that its result has the columns in
+    /// `reads`. The statement is prepared, not run. Types that are unknown until it runs, as of SQLite's expressions,
+    /// are not checked.
     pub async fn check(&self, text: &str, parameters: usize, reads: &[Reads]) -> Result<(), StatementError> {
         let text = placeholders(self.engine, text);
         let prepared = async {
@@ -226,7 +221,7 @@ impl Foreign {
     }
 }
 
-/// The rows of an answer, taken as they come, and no more of them than are allowed.
+/// Streams the rows of a query, and fails if there are more than `most`.
 async fn answer<D>(
     connection: &mut D::Connection,
     text: String,

@@ -49,7 +49,6 @@ const VERSION: usize = 7;
 pub struct Grant {
     /// The account that sends with the session.
     pub sender: AccountId,
-    /// The session's ID.
     pub session: String,
     /// The session's signed header.
     pub header: Bytes,
@@ -104,9 +103,6 @@ pub(crate) fn key_epoch_row(of: Key, state: &ConversationState) -> Row {
 
 impl Database {
     /// Returns an account's grants for sessions, each named by its sender and ID, in order. Missing ones are left out.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn grants(
         &self,
         epoch: Epoch,
@@ -138,9 +134,6 @@ impl Database {
     }
 
     /// Returns the latest member list of an encrypted room.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn member_list(
         &self,
         epoch: Epoch,
@@ -200,7 +193,7 @@ impl Transaction {
         let found: HashMap<&[Cell], i64> = rows.iter().map(|row| (&row[..2], row[2].as_number())).collect();
         let epoch = |key: &Row| match found.get(key.as_slice()) {
             Some(epoch) if *epoch > 0 => Ok(epoch.unsigned_abs()),
-            // A default would let plain messages in.
+            // A default would admit unencrypted messages.
             _ => Err(self
                 .database
                 .corrupt(&KEY_EPOCH, "an encrypted conversation has no key epoch")),

@@ -20,9 +20,6 @@ const COLUMNS: [Column; 4] = [
 
 impl Database {
     /// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal gives `false`.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn ends_by(&self, known: &[(ConversationId, Epoch, Seq)]) -> Result<Vec<bool>, StoreError> {
         self.transact(Access::Read, &|mut transaction| {
             Box::pin(async move {

@@ -1,7 +1,7 @@
-//! History: the messages of a conversation, newest first, a page at a time.
+//! History: a conversation's messages, newest first, a page at a time.
 //!
-//! A page costs what it holds, not what lies around it: a moment is found by its place, and what is no message is passed over
-//! where it stands in long runs.
+//! The cost of a page depends on its content, not on the length of the conversation. A timestamp is resolved to a
+//! position by a search, and long runs of entries that are not messages are skipped.
 
 mod events;
 mod forward;
@@ -25,29 +25,28 @@ use crate::transaction::{Transaction, summary};
 use search::MomentSearch;
 use walk::Walk;
 
-/// Messages that a page has whatever their lengths. Clients ask for what is up to the oldest that they have, and that one comes
-/// first: with one alone they would not get on.
+/// The minimum number of messages in a page, whatever their size. A client requests the page that starts with its
+/// oldest message, so with only one it would make no progress.
 const LEAST_MESSAGES: usize = 2;
 
 /// Which messages of a conversation to read, newest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryQuery {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub epoch: Epoch,
     /// Only up to this `mid`, itself included.
     pub up_to: Option<Mid>,
-    /// Only what was stored at this time or before, in Unix nanoseconds.
+    /// Only messages stored at or before this time, in Unix nanoseconds.
     pub not_after_ns: Option<i64>,
-    /// Most messages wanted; 500 is the limit.
+    /// The most messages to return. It is capped at 500.
     pub limit: u32,
-    /// The answer ends before the message that would take what is sealed of them over so many bytes; two always come.
+    /// The limit on the messages' total encrypted size. The first two are returned regardless.
     pub max_bytes: usize,
 }
 
 impl HistoryQuery {
-    /// Returns what may still be read after `entries` with `bytes` in all.
+    /// Returns the allowance that remains after `entries`, whose total size is `bytes`.
     fn remaining(&self, entries: &[Entry], bytes: usize) -> Allowance {
         let count = u32::try_from(entries.len()).unwrap_or(MAX_ENTRIES);
         Allowance {
@@ -60,9 +59,6 @@ impl HistoryQuery {
 
 impl Database {
     /// Returns the entry that a client's `mid` names, unless a restored data centre has used that `mid` twice.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn entry_by_mid(
         &self,
         epoch: Epoch,
@@ -81,19 +77,13 @@ impl Database {
         .await
     }
 
-    /// Messages newest first; notices, revoked messages and those from a newer version are left out. Events come in the order
-    /// of their `mid`s, and are newer than the entries from before replication.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns messages, newest first. Notices, revoked messages and those from a newer version are left out. Events
+    /// come in the order of their `mid`s, and are newer than the entries from before replication.
     pub async fn history(&self, query: HistoryQuery) -> Result<Vec<Entry>, StoreError> {
         self.history_within(query, None).await
     }
 
     /// [`Self::history`] with only the entries inside `windows`, if any are given. The others do not count towards the limits.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn history_within(
         &self,
         query: HistoryQuery,
@@ -105,9 +95,6 @@ impl Database {
 
     /// [`Self::history`] with only the visible messages, and whether a limit has ended the page. With `after`, it returns the
     /// messages that follow it, oldest first, and ignores the query's `up_to` and `not_after_ns`.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn visible_history(
         &self,
         query: HistoryQuery,
@@ -219,7 +206,7 @@ impl Transaction {
         Ok((head, stored.map(|stored| stored.replica)))
     }
 
-    /// The newest place up to `head` that is asked for; 0 where there is none.
+    /// Returns the newest position up to `head` that the query selects, or 0 if there is none.
     async fn newest_place(&self, query: &HistoryQuery, head: Seq) -> Result<Seq, StoreError> {
         let newest = query
             .up_to
@@ -231,7 +218,7 @@ impl Transaction {
         }
     }
 
-    /// The newest place up to `newest` that was taken at a moment or before.
+    /// Returns the newest position up to `newest` that was stored at or before `moment_ns`.
     async fn place_at(
         &self,
         conversation: &ConversationId,

@@ -28,7 +28,7 @@ pub const HOSTED_PAGE: usize = 500;
 /// Changes an address's row and returns the work to queue. It may run more than once.
 pub type QueuingChange<'a> = &'a (dyn Fn(&mut Option<Host>) -> Vec<Work> + Send + Sync);
 
-/// What this cluster knows about an address.
+/// This cluster's row for an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     /// The newest host record.
@@ -42,7 +42,6 @@ pub struct Host {
 pub struct Hosting {
     /// The local account that may log in as the address.
     pub owner: AccountId,
-    /// The state.
     pub state: HostingState,
 }
 
@@ -88,7 +87,6 @@ impl HostChange {
 /// A local account's claim to an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The address.
     pub address: Address,
     /// When it was claimed, in Unix milliseconds.
     pub since_ms: i64,
@@ -111,9 +109,6 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 
 impl Database {
     /// Returns the row of each address, given as its account, in one query.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn hosts(
         &self,
         addresses: &[(AccountId, Epoch)],
@@ -144,11 +139,8 @@ impl Database {
         .await
     }
 
-    /// Changes an address's row under its lock. The stored record is kept unless the new one supersedes it, and a row is never
-    /// removed.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be changed.
+    /// Changes an address's row under its lock. The stored record is kept unless the new one supersedes it, and a row
+    /// is never removed.
     pub async fn change_host(
         &self,
         epoch: Epoch,
@@ -162,11 +154,8 @@ impl Database {
         self.change_host_queuing(epoch, address, &change).await
     }
 
-    /// Like [`Self::change_host`], and queues the work that `change` returns in the same transaction. It must be of kinds that
-    /// are stored with the address. A new record of a hosted address also queues [`Work::Changed`].
-    ///
-    /// # Errors
-    /// As for [`Self::change_host`].
+    /// Like [`Self::change_host`], and queues the work that `change` returns in the same transaction. It must be of
+    /// kinds that are stored with the address. A new record of a hosted address also queues [`Work::Changed`].
     pub async fn change_host_queuing(
         &self,
         epoch: Epoch,
@@ -203,9 +192,6 @@ impl Database {
     }
 
     /// Returns a local account's claim.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn claim(&self, epoch: Epoch, owner: &AccountId) -> Result<Option<Claim>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -222,10 +208,7 @@ impl Database {
         .await
     }
 
-    /// Replaces a local account's claim if it equals `expected`. Returns the claim afterwards.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Replaces a local account's claim if it equals `expected`. Returns the claim afterwards. Safe to repeat.
     pub async fn replace_claim(
         &self,
         epoch: Epoch,
@@ -256,9 +239,6 @@ impl Database {
     }
 
     /// Returns the next [`HOSTED_PAGE`] addresses that this cluster hosts, in any state.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn hosted_addresses(&self, after: Option<&Address>) -> Result<Vec<Host>, StoreError> {
         let after = after.map(|address| self.keys().account(&address.account()));
         self.transact(Access::Read, &move |transaction| {
@@ -284,9 +264,6 @@ impl Database {
     }
 
     /// Returns how many addresses this cluster hosts in this database.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn count_hosted(&self) -> Result<u64, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {

@@ -53,7 +53,7 @@ impl Queued {
     }
 }
 
-/// What becomes of a task after an attempt.
+/// The next step of a task after an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
     /// It is removed, and these tasks of the same subject are queued. They may include its own successor.
@@ -67,10 +67,7 @@ pub enum Next {
 }
 
 impl Database {
-    /// Queues a task, due at once.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Queues a task, due at once. Safe to repeat.
     pub async fn queue_hosting_task(&self, epoch: Epoch, task: &Task) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -85,9 +82,7 @@ impl Database {
     }
 
     /// Records the result of an attempt. It has no effect if the task has been replaced or finished since it was read.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn settle_hosting_task(
         &self,
         epoch: Epoch,
@@ -107,9 +102,6 @@ impl Database {
     }
 
     /// Returns the tasks that are due first, including those that are not due yet.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn next_hosting_tasks(&self, limit: usize) -> Result<Vec<Queued>, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
@@ -125,9 +117,6 @@ impl Database {
     }
 
     /// Returns up to `limit` tasks of a subject that have one of the kinds.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn hosting_tasks(
         &self,
         epoch: Epoch,
@@ -157,9 +146,6 @@ impl Database {
     }
 
     /// Returns the queued tasks that would be replaced by `like`, which all have the same subject.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn find_hosting_tasks(&self, epoch: Epoch, like: &[Task]) -> Result<Vec<Task>, StoreError> {
         let Some(first) = like.first() else {
             return Ok(Vec::new());
@@ -303,7 +289,7 @@ impl Transaction {
     async fn settle_task(&mut self, queued: &Queued, next: &Next) -> Result<(), StoreError> {
         let key = queued.row[..HOSTING_TASK.key_columns].to_vec();
         let stored = self.lock_in_order(&HOSTING_TASK, vec![key.clone()]).await?;
-        // The due time tells a new row from a deleted one that had the same version.
+        // The due time distinguishes a new row from a deleted one that had the same version.
         let is_unchanged = |row: &&Row| row[4] == queued.row[4] && row[6] == queued.row[6];
         let Some(row) = stored.get(&key).filter(is_unchanged) else {
             return Ok(());

@@ -47,9 +47,6 @@ const COLUMNS: Packed<8, 0> = Packed {
 
 impl Database {
     /// Summarises an account's conversations in one query that decrypts nothing. A conversation without a row is `None`.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn inbox_summaries(
         &self,
         account: &AccountId,

@@ -35,11 +35,8 @@ impl Database {
         self.inner.level.read().ok().and_then(|level| *level)
     }
 
-    /// Records `wanted` if the database still has `expected`. Never lowers the active level. Returns whether the database
-    /// now has `wanted`.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat after [`StoreError::CommitInDoubt`].
+    /// Records `wanted` if the database still has `expected`. Never lowers the active level. Returns whether the
+    /// database has `wanted` afterwards. Safe to repeat.
     pub async fn replace_level(
         &self,
         expected: StoredLevel,
@@ -66,9 +63,6 @@ impl Database {
     }
 
     /// Reads the recorded levels and adopts them.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn refresh_level(&self) -> Result<(), StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {

@@ -1,15 +1,16 @@
-//! Partition databases: schema, fence, sealed rows, repartition steps.
+//! Partition databases: schema, fences, encrypted rows and the steps of a repartition.
 //!
-//! A [`Store`] holds the databases of the cluster by name. Every use of a slot carries the epoch the caller believes
-//! its range to have; the fence in the database decides whether that is so.
+//! A [`Store`] holds the cluster's databases by name. Every operation on a slot carries the epoch that the caller
+//! expects its range to have. The range's fence, a row in the database, refuses the operation if the epoch differs.
+//! [`Database`] describes the errors that all operations share.
 //!
 //! ```text
 //! store.configure(...)          names and DSNs
-//! database.prepare()            connect, migrate, bind to the cluster; repeat until it works
+//! database.prepare()            connect, migrate, bind to the cluster; retry until it succeeds
 //! database.create_fences(...)   once, when the cluster is founded
 //! database.append(...)          the group commit of a home
 //! database.open_conversations, entries_after, history, positions, advance_cursors, …
-//! store.…(&Move)                the steps of a repartition
+//! store.run_step(...)           the steps of a repartition
 //! ```
 
 #![allow(missing_docs, reason = "internal crate")]

@@ -21,14 +21,11 @@ use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// An entry's position, and the epoch of its range as the caller believes.
+/// An entry's position, and the expected epoch of its range.
 type Wanted = ((ConversationId, Seq), Epoch);
 
 impl Database {
     /// Returns whether a conversation is a room that has been cancelled.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn is_cancelled_room(&self, epoch: Epoch, id: &ConversationId) -> Result<bool, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -41,9 +38,6 @@ impl Database {
     }
 
     /// Returns whether each entry is live, without reading its content.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn are_live(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -56,9 +50,6 @@ impl Database {
     }
 
     /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn live_entries(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {

@@ -1,7 +1,7 @@
-//! Reading conversations: states for homes and rights, entries for delivery, positions for logins.
+//! Reads of conversations: states for homes and permission checks, entries for delivery, and positions for logins.
 //!
-//! Every call is one transaction under the fences of what it reads. What a fence refuses is answered so; the rest of
-//! the call goes on.
+//! Every call is one transaction under the fences of the rows it reads. A refusal by a fence affects only the items in
+//! its range.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{
@@ -25,39 +25,36 @@ use crate::transaction::{Transaction, summary};
 /// Which entries of a conversation to read, oldest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntriesAfter {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub epoch: Epoch,
-    /// Only what comes after this place.
+    /// Only entries after this position.
     pub after: Seq,
-    /// Most entries wanted; 500 is the limit.
+    /// The most entries to return. It is capped at 500.
     pub limit: u32,
-    /// The answer ends before the entry that would take what is sealed of them over so many bytes; the first one always comes.
+    /// The limit on the entries' total encrypted size. The first is returned regardless.
     pub max_bytes: usize,
 }
 
-/// Whose position in which conversation.
+/// Selects an account's position in a conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PositionQuery {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub epoch: Epoch,
-    /// The account.
     pub account: AccountId,
 }
 
-/// How far a conversation goes and how far an account's devices have confirmed it.
+/// A conversation's head, and the cursors of an account's devices in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Position {
-    /// Number of the newest entry; 0 for none. In a room: of the last that the account sees.
+    /// The newest entry, or 0 if there is none. In a room, the newest that the account can see.
     pub head: Seq,
     /// The cursors of the account's device classes; see [`Position::cursor`].
     pub cursors: Vec<MemberCursor>,
-    /// What the two accounts are to each other, unless it is a room.
+    /// The relations between the two accounts of a direct conversation.
     pub relations: Relations,
-    /// What the account sees, if the conversation is a room.
+    /// In a room, the ranges of entries that the account can see.
     pub windows: Option<Windows>,
     /// In a direct conversation, the last entry that was meant for an earlier owner of the account's ID; 0 for none.
     pub hidden_until: Seq,
@@ -66,7 +63,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Where a class of devices of the account stands; see [`starting_cursor`]. In a room not before the account came.
+    /// Returns the cursor of a device class; see [`starting_cursor`]. In a room it is never before the account joined.
     #[must_use]
     pub fn cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
         match self.has_cursor(class) {
@@ -75,7 +72,7 @@ impl Position {
         }
     }
 
-    /// Where a class begins that logs in for the first time; see [`newcomers_cursor`].
+    /// Returns the starting cursor of a class at its first login; see [`newcomers_cursor`].
     #[must_use]
     pub fn newcomers_cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
         match self.has_cursor(class) {
@@ -84,13 +81,13 @@ impl Position {
         }
     }
 
-    /// Notices that another class of the account's devices has been told of.
+    /// Returns the notices that another device class of the account has received.
     #[must_use]
     pub fn settled(&self, account: &AccountId, class: DeviceClass) -> SettledNotices {
         SettledNotices::of(&self.cursors, account, class, self.relations)
     }
 
-    /// Whether a class has a cursor of its own.
+    /// Returns whether a class has a stored cursor.
     #[must_use]
     pub fn has_cursor(&self, class: DeviceClass) -> bool {
         self.cursors.iter().any(|cursor| cursor.class == class)
@@ -102,11 +99,8 @@ impl Position {
 }
 
 impl Database {
-    /// Head, version and relations of conversations; the default for those that have no row. For a home that begins a
-    /// tenure, and for checks of rights.
-    ///
-    /// # Errors
-    /// Any of the database; nothing was changed.
+    /// Returns the head, version and relations of conversations, or the default for one without a row. Homes call it at
+    /// the start of a tenure, and so do permission checks.
     pub async fn open_conversations(
         &self,
         conversations: &[(ConversationId, Epoch)],
@@ -124,10 +118,7 @@ impl Database {
         .await
     }
 
-    /// Entries in order, for delivery.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns entries in order, for delivery.
     pub async fn entries_after(&self, query: EntriesAfter) -> Result<Vec<Entry>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -138,18 +129,12 @@ impl Database {
         .await
     }
 
-    /// Heads and cursors for many sessions at once: one query, however many are asked.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the heads and cursors for many sessions in one query.
     pub async fn positions(&self, queries: &[PositionQuery]) -> Result<Vec<Admitted<Position>>, StoreError> {
         self.load_positions(queries, false).await
     }
 
     /// [`Self::positions`] with [`Position::cleared`], for a caller that goes on to read entries.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn reading_positions(
         &self,
         queries: &[PositionQuery],
@@ -330,7 +315,7 @@ impl Transaction {
         })
     }
 
-    /// What an account sees of a room, from its row, if it has one.
+    /// Decodes the ranges of a room that an account can see from its member row, if it has one.
     fn windows(
         &self,
         [conversation, account]: &[RowKey; 2],

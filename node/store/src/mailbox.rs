@@ -64,9 +64,6 @@ impl Store {
 
 impl Database {
     /// Reads a page of this database's mailboxes. It may include copies from ranges that another database serves.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn scan_mailboxes(&self, after: Option<&MailboxCursor>) -> Result<MailboxScan, StoreError> {
         let behind = &Behind(after.map(|cursor| cursor.0.clone()));
         let piece = self

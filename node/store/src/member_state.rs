@@ -38,17 +38,12 @@ const BY_MEMBER: [KeyColumn; 4] = [
 /// Names an account's state in a conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStateId {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The account.
     pub account: AccountId,
 }
 
 impl Database {
     /// Returns member states in order; `None` for one without a row.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn member_states(
         &self,
         ids: &[(MemberStateId, Epoch)],

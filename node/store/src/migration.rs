@@ -1,15 +1,13 @@
-//! Getting a database ready: its tables, and whose it is.
+//! Prepares a database: migrates its schema and binds it to the cluster.
 //!
-//! One process at a time, under a lock: an advisory lock on PostgreSQL, a named lock on MySQL and MariaDB,
-//! `BEGIN IMMEDIATE` on SQLite. Before anything is changed it is looked up whether the database belongs to this
-//! cluster, to this name, and to this storage key.
+//! One process migrates at a time, under an advisory lock on PostgreSQL, a named lock on MySQL and MariaDB, and `BEGIN
+//! IMMEDIATE` on SQLite. Before changing anything, it checks the database's cluster, name and storage key.
 //!
-//! MySQL commits every DDL statement by itself, so each one is written to be re-runnable. Later migrations only add:
-//! nodes of the version before go on working with the new schema, unless `tim_binding.schema_minimum` is
-//! raised.
+//! MySQL commits every DDL statement by itself, so each one is idempotent. Migrations are additive: nodes of the
+//! previous version keep working with the new schema, unless `tim_binding.schema_minimum` is raised.
 //!
-//! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs in [`online`].
-//! `CONTRIBUTING.md` has the recipe for both kinds.
+//! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs in
+//! [`online`]. `CONTRIBUTING.md` has the recipe for both kinds.
 
 mod account_rule;
 mod bind;
@@ -32,7 +30,7 @@ use crate::transaction::{Backoff, Transaction, summary};
 
 pub use bootstrap::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 
-/// Number of the newest schema: that of the steps to it.
+/// The current schema version, which is the number of migration steps.
 pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
 
 /// Starts the value of `tim_binding.cluster` during a restore. No cluster ID contains a slash.
@@ -46,11 +44,12 @@ const NAMED_LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const NAMED_LOCK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Database {
-    /// Connects, migrates and binds. Called until it succeeds; running it again on a ready database changes nothing.
+    /// Connects, migrates and binds. Call it until it succeeds. On a prepared database it changes nothing.
     ///
     /// # Errors
-    /// [`StoreError::Unreachable`] and its like heal; [`StoreError::ForeignCluster`], [`StoreError::ForeignName`],
-    /// [`StoreError::WrongStorageKey`], [`StoreError::OtherAccountIds`] and [`StoreError::SchemaTooNew`] stay. Nothing was changed by any of them.
+    /// Connection errors such as [`StoreError::Unreachable`] are transient. [`StoreError::ForeignCluster`],
+    /// [`StoreError::ForeignName`], [`StoreError::WrongStorageKey`], [`StoreError::OtherAccountIds`] and
+    /// [`StoreError::SchemaTooNew`] need action. None of them changes anything.
     pub async fn prepare(&self) -> Result<(), StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
@@ -80,7 +79,7 @@ impl Database {
         self.begin(Access::Write).await
     }
 
-    /// Whether nothing is left to do: the usual case, found out by reading alone.
+    /// Returns whether the database is migrated and bound. This is the usual case, and needs only reads.
     async fn is_ready(&self) -> Result<bool, StoreError> {
         let transaction = self.begin_to_migrate().await?;
         let ready = if transaction.has_table("tim_binding").await? {
@@ -92,11 +91,8 @@ impl Database {
         Ok(ready)
     }
 
-    /// Makes the fences of the ranges this database holds in `map`, if it has none at all; a founded cluster keeps
-    /// what its fences say.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Creates the fences of this database's ranges in `map`, unless it has any fence. A founded cluster keeps its
+    /// fences.
     pub async fn create_fences(&self, map: &PartitionMap) -> Result<(), StoreError> {
         let first: Vec<Fence> = map
             .ranges_of(self.name())
@@ -117,10 +113,7 @@ impl Database {
         .await
     }
 
-    /// All fences, from which a lost map can be put together again.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns all fences. The partition map can be rebuilt from them.
     pub async fn fences(&self) -> Result<Vec<Fence>, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
@@ -131,10 +124,7 @@ impl Database {
         .await
     }
 
-    /// Asks the database for an answer.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreachable`] and its like.
+    /// Checks that the database responds.
     pub async fn ping(&self) -> Result<(), StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
@@ -153,7 +143,7 @@ impl Transaction {
     async fn lock_migrations(&self) -> Result<(), StoreError> {
         let what = summary("SELECT", "tim_migration");
         match self.engine() {
-            // BEGIN IMMEDIATE has the whole file.
+            // `BEGIN IMMEDIATE` has locked the whole file.
             Engine::Sqlite => {}
             Engine::Postgres => {
                 self.rows(
@@ -206,7 +196,7 @@ impl Transaction {
         Ok(!rows.is_empty())
     }
 
-    /// The steps that this database has not taken. Steps of newer nodes are fine: they only add.
+    /// Returns the steps that have not been applied. Steps of newer versions are additive, and are ignored.
     async fn pending_steps(&self) -> Result<Vec<steps::Step>, StoreError> {
         let mut pending = steps::STEPS.to_vec();
         if self.has_table("tim_migration").await? {
@@ -216,7 +206,7 @@ impl Transaction {
         Ok(pending)
     }
 
-    /// Returns whether the database has taken all steps of this version.
+    /// Returns whether all steps of this version have been applied.
     pub(crate) async fn is_migrated(&self) -> Result<bool, StoreError> {
         Ok(self.pending_steps().await?.is_empty())
     }

@@ -1,7 +1,7 @@
-//! The outbox: events that others outside of the cluster are owed. One of a message is written in the message's own
-//! transaction, so there is none without the other; each stays until it has been handed over.
+//! The transactional outbox of events for webhook endpoints. A message's event is written in the message's transaction,
+//! and stays until it has been delivered.
 //!
-//! An event stands in the partition of what it is about and moves with it. What it says is sealed.
+//! An event is stored in the partition of its subject, and moves with it. Its content is encrypted.
 
 mod departure;
 mod presence;
@@ -44,7 +44,7 @@ impl MessageChanges {
     }
 }
 
-/// What happened to an earlier message.
+/// A change to an earlier message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageChange {
     /// Its sender edited it.
@@ -116,12 +116,11 @@ impl Announce {
     }
 }
 
-/// For whom an event is.
+/// The endpoint that an event is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Recipient {
-    /// The webhook.
     Webhook,
-    /// The one that takes logins and logouts as tim 2.0 tells them.
+    /// The endpoint that receives logins and logouts in the format of tim 2.0.
     LoginStates,
 }
 
@@ -134,46 +133,35 @@ impl Recipient {
     }
 }
 
-/// What has happened.
+/// The content of an event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Happened {
     /// A message was stored.
     Message {
-        /// In which conversation.
         conversation: ConversationId,
-        /// To whom.
         to: AccountId,
-        /// The message; without its body unless that is wanted.
+        /// The message. Its body is empty unless content is included.
         #[serde(with = "StoredEntry")]
         entry: Entry,
     },
-    /// An account has its first session, or none any more.
-    Presence {
-        /// Which account.
-        account: AccountId,
-        /// Whether it has one.
-        online: bool,
-    },
+    /// An account's first session has begun, or its last one has ended.
+    Presence { account: AccountId, online: bool },
     /// A message to a room was stored.
     RoomMessage {
-        /// Which room.
         room: RoomId,
-        /// The message; without its body unless that is wanted.
+        /// The message. Its body is empty unless content is included.
         #[serde(with = "StoredEntry")]
         entry: Entry,
     },
-    /// A room is not what it was.
+    /// A room has changed.
     RoomChanged {
-        /// Which room.
         room: RoomId,
-        /// In what.
         change: RoomNews,
-        /// Who did it.
+        /// The account that changed it.
         by: AccountId,
     },
     /// A message was edited, reacted to or erased. Needs [`Feature::Messenger`].
     MessageChanged {
-        /// How.
         change: MessageChange,
         /// The message.
         target: Mid,
@@ -181,7 +169,7 @@ pub enum Happened {
         room: Option<RoomId>,
         /// The other account of a direct conversation.
         peer: AccountId,
-        /// The entry that made the change; without its body unless that is wanted.
+        /// The entry that made the change. Its body is empty unless content is included.
         #[serde(with = "StoredEntry")]
         entry: Entry,
     },
@@ -225,18 +213,14 @@ struct StoredEntry {
     body: Bytes,
 }
 
-/// What is new about a room.
+/// A change to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoomNews {
-    /// It was made.
     Created,
-    /// What is told about it, its managers or its founder.
+    /// Its profile, managers or founder have changed.
     Modified,
-    /// It has ended.
     Cancelled,
-    /// Somebody takes part.
     Joined(AccountId),
-    /// Somebody takes part no more.
     Left(AccountId),
 }
 
@@ -253,7 +237,7 @@ impl RoomNews {
     }
 }
 
-/// What is about to be stored, and the room it belongs to, if it is one.
+/// An entry that is being stored, and its room, if any.
 pub(crate) struct Stored<'a> {
     pub(crate) submission: &'a Submission,
     pub(crate) entry: &'a Entry,
@@ -261,14 +245,14 @@ pub(crate) struct Stored<'a> {
     pub(crate) room: Option<&'a Room>,
 }
 
-/// An event that waits.
+/// A queued event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Its identity; the same however often it is handed over.
+    /// The ID, which is the same in every delivery attempt.
     pub id: [u8; 16],
     /// When it happened, in Unix nanoseconds.
     pub at_ns: i64,
-    /// What has happened; nothing when the row is damaged or this version does not understand it.
+    /// `None` if the row is damaged or was written by a newer version.
     pub happened: Option<Happened>,
     slot: Slot,
 }
@@ -280,7 +264,7 @@ impl Event {
         (self.at_ns, self.id)
     }
 
-    /// Where it stands: events about one account, or in one conversation, have the same slot.
+    /// Returns its slot. Events about one account, or in one conversation, have the same slot.
     #[must_use]
     pub fn slot(&self) -> Slot {
         self.slot
@@ -296,7 +280,7 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 }
 
 impl Database {
-    /// The event of an entry that is about to be stored, if anybody is to be told of it.
+    /// Returns the outbox row for an entry that is being stored, if its kind is announced.
     pub(crate) fn event_of(
         &self,
         conversation: &ConversationId,
@@ -340,18 +324,12 @@ impl Database {
         ])
     }
 
-    /// The oldest events that wait for a recipient, at most so many.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns up to `limit` of the oldest events that are queued for a recipient.
     pub async fn waiting_events(&self, to: Recipient, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.waiting_events_after(to, None, limit).await
     }
 
     /// Like [`Self::waiting_events`], but starts after an [`Event::position`].
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn waiting_events_after(
         &self,
         to: Recipient,
@@ -367,10 +345,7 @@ impl Database {
         .await
     }
 
-    /// How many events wait for a recipient; of very many only that they are more than `at_most`.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Counts the events that are queued for a recipient, stopping at `at_most + 1`.
     pub async fn count_waiting_events(&self, to: Recipient, at_most: u32) -> Result<u64, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
@@ -394,11 +369,8 @@ impl Database {
         .await
     }
 
-    /// Takes events out of the outbox: they were handed over, or given up. Those of a range that has gone elsewhere since
-    /// they were read stay, and are told again from there.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Removes events that were delivered or abandoned. Those whose range has moved since they were read stay, and are
+    /// delivered again from its new database.
     pub async fn remove_events(&self, events: &[Event]) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -438,7 +410,7 @@ impl Database {
 }
 
 impl Transaction {
-    /// The oldest rows that are for somebody, behind another one of them.
+    /// Returns the oldest unsent rows of a target, after a position.
     async fn events_of(
         &self,
         target: i64,
@@ -452,7 +424,7 @@ impl Transaction {
             text.push_str(" AND made_ns >= ? AND (made_ns > ? OR event > ?)");
             values.extend([at_ns.into(), at_ns.into(), id.to_vec().into()]);
         }
-        // Before the limit is counted, else old rows of a range that moves would hide all others.
+        // Filtered before the limit, or the old rows of a moving range would hide all others.
         text.push_str(&self.and_served(&mut values).await?);
         let limit = limit.min(MAX_EVENTS_READ);
         let _ = write!(text, " ORDER BY made_ns, event LIMIT {limit}");
@@ -460,7 +432,8 @@ impl Transaction {
         rows.iter().map(|row| self.database.event(row)).collect()
     }
 
-    /// Where a range is being copied they only count as handed over: a deletion is a state until the copy is done.
+    /// In a range that is being copied, the rows are only marked as sent, because a repartition does not copy
+    /// deletions.
     async fn remove_events(&mut self, events: &[Event]) -> Result<(), StoreError> {
         let mut gone = KeyRows::new();
         let mut sent = Vec::new();
@@ -490,7 +463,7 @@ impl Transaction {
     }
 }
 
-/// Deletes the rows of which it is given the keys.
+/// Returns the statement that deletes events by key rows.
 fn remove_text(engine: Engine) -> String {
     let keys = key_rows(engine, &[KeyColumn::Number("slot"), KeyColumn::Bytes("event")]);
     let equal = "o.slot = k.slot AND o.event = k.event";

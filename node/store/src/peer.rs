@@ -18,7 +18,7 @@ use crate::transaction::{Transaction, summary};
 /// The ID that places the row with the directory's peers. No cluster has an ID of this length.
 pub const DIRECTORY_PEERS_ID: &[u8] = b"directory peers";
 
-/// What this cluster knows about another.
+/// This cluster's row for another cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peer {
     /// Its newest record.
@@ -52,17 +52,12 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 
 impl Database {
     /// Returns a cluster's row, or the default.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn peer(&self, epoch: Epoch, cluster: &ClusterId) -> Result<Peer, StoreError> {
         self.peer_of(cluster, self.read_peer_row(epoch, &cluster.0, decode_peer).await?)
     }
 
     /// Merges the newer record of a cluster's identity key, and whether it is known. The certificate stays. Returns the result.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn merge_peer(
         &self,
         epoch: Epoch,
@@ -81,9 +76,6 @@ impl Database {
     }
 
     /// Changes a cluster's row under its lock, and returns the result. `change` may run several times.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn change_peer(
         &self,
         epoch: Epoch,
@@ -112,18 +104,12 @@ impl Database {
     }
 
     /// Returns the addresses of the directory's peers. `epoch` is that of [`DIRECTORY_PEERS_ID`].
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn directory_peers(&self, epoch: Epoch) -> Result<Vec<String>, StoreError> {
         self.read_peer_row(epoch, DIRECTORY_PEERS_ID, decode_directory_peers)
             .await
     }
 
-    /// Replaces the addresses of the directory's peers.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Replaces the addresses of the directory's peers. Safe to repeat.
     pub async fn put_directory_peers(&self, epoch: Epoch, peers: &[String]) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {

@@ -12,12 +12,10 @@ const EMPTY_WRITES: &str = "UPDATE tim_conversation SET version = version WHERE 
     INSERT INTO tim_message SELECT * FROM tim_message WHERE 1 = 0";
 
 impl Database {
-    /// Checks over a pooled connection that this is still the cluster's database and that it accepts writes.
+    /// Checks over a pooled connection that this is still the cluster's database and that it accepts writes. Fails with
+    /// the error that storing a message would get.
     ///
     /// SQLite is only read, because a write would lock the whole file.
-    ///
-    /// # Errors
-    /// The error that storing a message would meet.
     pub async fn probe(&self) -> Result<(), StoreError> {
         let transaction = self.begin(Access::Read).await?;
         let checked = transaction.probe().await;

@@ -27,9 +27,7 @@ pub use notices::{Checked, QueuedNotice};
 /// Names a device of an account.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DeviceId {
-    /// The account.
     pub account: AccountId,
-    /// The device's class.
     pub class: DeviceClass,
 }
 
@@ -49,9 +47,7 @@ fn queue(provider: Provider) -> i16 {
 
 impl Database {
     /// Creates, renews or replaces a registration. Returns `false` if the account or the device has been deleted.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn register_push(
         &self,
         epoch: Epoch,
@@ -73,10 +69,7 @@ impl Database {
         .await
     }
 
-    /// Applies changes in order, in one transaction. Devices without a registration are skipped.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Applies changes in order, in one transaction. Devices without a registration are skipped. Safe to repeat.
     pub async fn change_push(
         &self,
         changes: &[((DeviceId, Change), Epoch)],
@@ -106,9 +99,6 @@ impl Database {
     }
 
     /// Returns the unexpired registrations of each account.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn push_registrations(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -142,9 +132,6 @@ impl Database {
     }
 
     /// Returns the registrations of a provider whose wakes are due, the earliest first.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn due_wakes(
         &self,
         provider: Provider,

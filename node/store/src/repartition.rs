@@ -1,16 +1,16 @@
-//! The steps of a repartition at the databases.
+//! The database steps of a repartition.
 //!
-//! What comes after what is decided by [`tim_core::repartition`]; here every [`Step`] is an idempotent function of a
-//! [`Plan`]. A step that comes when its work is done already, also by a later one, says so and changes nothing; a step
-//! with a lower term than the fence has seen is refused.
+//! [`tim_core::repartition`] decides their order. Each [`Step`] is an idempotent function of a [`Plan`]. If its work is
+//! already done, even by a later step, it reports that and changes nothing. A step with a lower term than the fence has
+//! seen is refused.
 //!
-//! * The target's fence row says `incoming` for this operation and term as long as it is filled; every write there
-//!   holds that row.
-//! * The source's writers note what they write once its fence row says "being copied" (see
-//!   table `tim_change`). The change table is a set of keys with versions: the present state of a row is copied,
-//!   and its note goes away if the version is still the noted one.
-//! * The cut-over is decided in the source's fence row alone.
-//! * After a reversible cutover the source's `moved` fence retains its rows, and the target opens with changes being
+//! - While the target is being filled, its fence is `incoming` for this operation and term. Every write there holds
+//!   that fence.
+//! - Once the source's fence is marked as copying, its writers record their changes in `tim_change`. That table is a
+//!   set of keys with versions: the current state of a row is copied, and its record is deleted if the version is
+//!   unchanged.
+//! - The source's fence alone decides the cutover.
+//! - After a reversible cutover the source's `moved` fence retains its rows, and the target opens with changes being
 //!   recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the rollback window.
 
 mod changes;
@@ -41,10 +41,10 @@ use rows::SlotRange;
 
 pub use count::Estimate;
 
-/// How often a fence that was split meanwhile is looked for anew.
+/// Attempts to find a fence that is being split concurrently.
 const MAX_LOOKS: u32 = 3;
 
-/// What the coordinator is told.
+/// Converts a step's result for the coordinator.
 pub fn step_result(result: Result<Done, StoreError>) -> Result<Done, StepError> {
     result.map_err(|error| match &error {
         StoreError::StaleTerm { .. } => StepError::OldTerm,
@@ -94,24 +94,23 @@ struct Move<'a> {
 }
 
 impl Store {
-    /// Runs one step of a repartition.
+    /// Runs one step of a repartition. Every step is safe to repeat.
     ///
     /// # Errors
-    /// [`StoreError::StaleTerm`] for a coordinator that was replaced, [`StoreError::StepRefused`] when the fences do not
-    /// fit, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or any of the two databases. Every step is safe
-    /// to repeat.
+    /// [`StoreError::StaleTerm`] if the coordinator was replaced, [`StoreError::StepRefused`] if the fences do not
+    /// match the plan, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or an error of either database.
     pub async fn run_step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
         let moving = self.start_move(plan, term);
         let result = Box::pin(moving.run(step)).instrument(span(plan, step)).await;
         result.map_err(|error| step_error(plan, error))
     }
 
-    /// Checks that this version can move everything in the plan's range, and that the target has nothing in it. The steps
-    /// repeat these checks.
+    /// Checks that this version can move everything in the plan's range, and that the target has nothing in it. The
+    /// steps repeat these checks.
     ///
     /// # Errors
-    /// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], [`StoreError::TargetNotEmpty`], or any of the two
-    /// databases.
+    /// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], [`StoreError::TargetNotEmpty`], or an error of
+    /// either database.
     pub async fn check_move(&self, plan: &Plan) -> Result<(), StoreError> {
         if !plan.moves_data() {
             return Ok(());
@@ -207,7 +206,7 @@ impl Move<'_> {
         }
     }
 
-    /// Whether a fence of the source says that this very operation has moved the range.
+    /// Returns whether a fence of the source shows that this operation has moved the range.
     fn has_moved(&self, fence: &Fence) -> bool {
         matches!(&fence.state, FenceState::Moved(to) if *to == self.plan.target) && self.is_ours(fence)
     }
@@ -216,7 +215,7 @@ impl Move<'_> {
         fence.belongs_to(&self.plan.operation.0)
     }
 
-    /// The target's fence, as long as this operation fills it.
+    /// Returns whether a fence of the target is `incoming` for this operation.
     fn is_incoming(&self, fence: &Fence) -> bool {
         fence.state == FenceState::Incoming && self.is_ours(fence)
     }
@@ -253,7 +252,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// The source's fence as it was taken: it must be there, and no newer coordinator may have seen to it.
+    /// Checks that the source's fence exists and has not seen a newer term.
     fn checked_source(&self, fence: Option<Fence>) -> Result<Fence, StoreError> {
         let source = &self.plan.source;
         let fence = fence.ok_or_else(|| refuse(source, "the source has no fence over the range"))?;
@@ -267,7 +266,7 @@ impl Move<'_> {
         Ok(fence.filter(|fence| self.has_moved(fence)))
     }
 
-    /// Makes sure that a fence has seen our term before work begins that only takes it shared.
+    /// Records this term in a fence, before work that takes the fence only in shared mode.
     async fn announce_term(&self, database: &Database) -> Result<Option<Fence>, StoreError> {
         let Some(fence) = database.fence_at(self.plan.from).await? else {
             return Ok(None);
@@ -312,7 +311,7 @@ impl Transaction {
         })
     }
 
-    /// Takes the fence over a slot shared; `None` if there is none.
+    /// Takes the fence over a slot in shared mode; `None` if there is none.
     async fn hold_at(&mut self, slot: Slot) -> Result<Option<Fence>, StoreError> {
         self.take(&[slot]).await?;
         Ok(self.fences.iter().find(|fence| fence.covers(slot)).cloned())
@@ -325,10 +324,7 @@ impl Database {
         Ok(self.fences().await?.into_iter().find(|fence| fence.covers(slot)))
     }
 
-    /// The number of the cut-over that keeps a slot's writes waiting, if one does.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the attempt number of the cutover that blocks writes to a slot, if any.
     pub async fn closing(&self, slot: Slot) -> Result<Option<u64>, StoreError> {
         let fences = self.fences().await?;
         Ok(fences

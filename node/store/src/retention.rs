@@ -1,17 +1,19 @@
-//! Entries that are too old, or too many, go: oldest first, a few at a time, in transactions of their own.
+//! Retention: deletes entries that exceed an age or a count, oldest first, in small transactions.
 //!
-//! A walk reads conversations in the order of their key, page by page, and of each only its oldest entry. What is to go is
-//! the beginning of a conversation, up to a place that is kept in `tim_trimmed`: a device that has not come so far is told
-//! that there is nothing up to there, so that a gap still means loss and nothing else.
+//! A scan reads the conversations in key order, page by page, and only the oldest entry of each. It deletes a prefix of
+//! a conversation, and records its end in `tim_trimmed`. A device whose cursor is earlier skips to there, so any other
+//! gap still means loss.
 //!
 //! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
 //!
-//! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another cluster.
-//! Only the addresses that this cluster hosts confirm here, and their rows may lie in other databases; see [`Waiting`].
+//! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another
+//! cluster. Only the addresses that this cluster hosts confirm here, and their rows may lie in other databases; see
+//! [`Waiting`].
 //!
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
 //!
-//! Rows stay where a repartition copies their range, as its other side would keep them: the next walk takes them.
+//! Nothing is deleted in a range that a repartition is copying, because the target would keep the rows. A later scan
+//! deletes them.
 
 use std::collections::BTreeMap;
 
@@ -33,37 +35,36 @@ use crate::statement::Cell;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Conversations that one page of a walk looks at.
+/// Conversations in one page of a scan.
 pub const PAGE_CONVERSATIONS: u32 = 200;
 
 /// Most entries that one transaction removes.
 pub const MAX_REMOVED_ENTRIES: usize = 500;
 
-/// How long the entries of a kind of conversations are kept.
+/// The retention policy of one kind of conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Keep {
-    /// Those that are older go, in nanoseconds; `None`: age does not matter.
+    /// Older entries are deleted. `None` is no age limit.
     pub age_ns: Option<i64>,
-    /// Those that not every device has confirmed stay until they are so old; `None`: it does not matter who has confirmed
-    /// what. Not for rooms.
+    /// Entries that some device has not confirmed are kept until this age. `None` ignores confirmations. It does not
+    /// apply to rooms.
     pub undelivered_ns: Option<i64>,
-    /// Only so many entries that are [written by participants](EntryKind::is_by_participant) stay, with the others between them.
+    /// The most entries [written by participants](EntryKind::is_by_participant) that are kept, with the other entries
+    /// between them.
     pub entries_max: Option<u64>,
 }
 
-/// What is kept for how long.
+/// The retention policy of each kind of conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// Chats of two.
     pub direct: Keep,
-    /// Rooms.
     pub room: Keep,
-    /// What the system has told accounts.
+    /// The conversations of accounts with the system.
     pub system: Keep,
 }
 
 impl Retention {
-    /// Whether anything goes at all.
+    /// Returns whether any policy deletes entries.
     #[must_use]
     pub fn is_on(&self) -> bool {
         let removes = |keep: &Keep| keep.age_ns.is_some() || keep.entries_max.is_some();
@@ -71,19 +72,19 @@ impl Retention {
     }
 }
 
-/// Where the next page of a walk begins.
+/// Where the next page of a scan begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WalkCursor {
     slot: i32,
     conversation: RowKey,
 }
 
-/// What one page of a walk has done.
+/// The result of one page of a scan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Walked {
-    /// Entries that are gone.
+    /// The number of deleted entries.
     pub removed: u64,
-    /// Where the next page begins; nothing when this was the last.
+    /// Where the next page begins; `None` after the last.
     pub next: Option<WalkCursor>,
     /// The conversations that are left to [`Database::trim_waiting`].
     pub waiting: Vec<Waiting>,
@@ -97,7 +98,7 @@ pub struct Waiting {
     candidate: Candidate,
 }
 
-/// A conversation whose beginning may have to go.
+/// A conversation whose oldest entries may have expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Candidate {
     slot: i32,
@@ -114,11 +115,8 @@ struct Candidate {
 }
 
 impl Database {
-    /// One page of a walk over the conversations of this database; `now_ns` is the wall clock in Unix nanoseconds. Every
-    /// conversation has transactions of its own.
-    ///
-    /// # Errors
-    /// Any of the database; what is gone by then stays gone. The page may be walked again.
+    /// Applies retention to one page of this database's conversations, each in its own transactions. `now_ns` is the
+    /// wall clock in Unix nanoseconds. After an error some entries may be deleted. Safe to repeat.
     pub async fn trim_page(
         &self,
         retention: &Retention,
@@ -150,9 +148,7 @@ impl Database {
     }
 
     /// Trims a conversation, and waits only for its participants among `hosted`. Returns the number of deleted entries.
-    ///
-    /// # Errors
-    /// As for [`Self::trim_page`].
+    /// Safe to repeat.
     pub async fn trim_waiting(
         &self,
         waiting: &Waiting,
@@ -180,10 +176,7 @@ impl Database {
         }
     }
 
-    /// Up to which place the entries of a conversation are gone; 0 for none.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns the last position that retention has deleted in a conversation, or 0.
     pub async fn trimmed_up_to(
         &self,
         epoch: Epoch,
@@ -203,7 +196,7 @@ impl Database {
 }
 
 impl Candidate {
-    /// Whether an entry is to go by its age and place; `confirmed` is what every device has.
+    /// Returns whether an entry has expired. `confirmed` is the position that every device has confirmed.
     fn goes(&self, seq: u64, timestamp_ns: i64, confirmed: Option<u64>, now_ns: i64) -> bool {
         let is_older = |age_ns: i64| timestamp_ns < now_ns.saturating_sub(age_ns);
         let is_old = self.keep.age_ns.is_some_and(is_older);
@@ -217,7 +210,7 @@ impl Candidate {
 }
 
 impl Transaction {
-    /// Up to which place the entries of a conversation are gone; 0 for none.
+    /// Returns the last position that retention has deleted in a conversation, or 0.
     pub(crate) async fn trimmed_up_to(&self, conversation: &ConversationId) -> Result<Seq, StoreError> {
         let text = "SELECT up_to FROM tim_trimmed WHERE slot = ? AND conversation = ?";
         let values = self.conversation_key(conversation);
@@ -228,8 +221,8 @@ impl Transaction {
             .unwrap_or(0)))
     }
 
-    /// The conversations of the next page whose oldest entry is to go, those with expired grants, and where the page after
-    /// it begins.
+    /// Returns the conversations of the next page whose oldest entry has expired, those with expired grants, and the
+    /// cursor for the page after it.
     async fn candidates(
         &self,
         retention: &Retention,
@@ -247,7 +240,7 @@ impl Transaction {
             ]
         });
         let (condition, values) = condition(self.engine(), &CONVERSATION, all, &Behind(behind));
-        // The page first, by the primary key; then of each conversation its first entry, by the primary key as well.
+        // Selects the page and then the first entry of each conversation, both by primary key.
         let text = format!(
             "SELECT page.slot, page.conversation, page.head, page.relations, m.seq, m.timestamp_ns, m.kind FROM \
              (SELECT slot, conversation, head, relations FROM tim_conversation \
@@ -313,7 +306,7 @@ impl Transaction {
         Ok(seq.map_err(|error| self.database.error(error))?.unwrap_or(0))
     }
 
-    /// Removes the beginning of a conversation, as far as it is to go; how many entries.
+    /// Deletes a batch of a conversation's expired entries, and returns their number.
     async fn trim(
         &mut self,
         candidate: &Candidate,
@@ -322,7 +315,7 @@ impl Transaction {
     ) -> Result<u64, StoreError> {
         let slot = Slot(candidate.slot.max(0) as u32);
         self.take(&[slot]).await?;
-        // Of a range that is elsewhere now, or on its way, the database that has it takes care.
+        // A range that is moving or has moved is trimmed later, by the database that serves it.
         if !self.is_quiet(slot) {
             return Ok(0);
         }
@@ -364,7 +357,7 @@ impl Transaction {
             Cell::Number(i64::from(candidate.slot)),
             Cell::bytes(&candidate.conversation),
             Cell::Number(up_to),
-            // It only grows.
+            // The version. It works as one because `up_to` only grows.
             Cell::Number(up_to),
         ];
         self.upsert(&TRIMMED, vec![trimmed]).await?;
@@ -407,7 +400,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// The place that every device has confirmed; an account that has confirmed nothing yet has no row.
+    /// Returns the position that every device has confirmed. An account that has confirmed nothing has no row.
     async fn confirmed_by_all(&self, candidate: &Candidate, hosted: &[Address]) -> Result<u64, StoreError> {
         let text = "SELECT account, position FROM tim_member WHERE slot = ? AND conversation = ?";
         let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
@@ -495,7 +488,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_is_old_or_too_much_and_not_waited_for() {
+    fn entry_expires_by_age_or_count_unless_undelivered() {
         let with = |keep: Keep| Candidate {
             slot: 0,
             conversation: RowKey::default(),
@@ -529,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_wish_nothing_is_walked() {
+    fn retention_is_off_without_a_limit() {
         assert!(!Retention::default().is_on());
         let mut retention = Retention::default();
         retention.room.entries_max = Some(1_000);

@@ -21,8 +21,8 @@ use crate::seal::Place;
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 
-/// What of a member's row nobody reads without the storage key. What follows it came later, and may be missing: the application
-/// that waits for its answer, the registers, the mute with its register, the mute's lock, and the invitation with the pins.
+/// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the pending join
+/// request, the registers, the mute with its register, the mute's lock, and the invitation with the pins.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,
@@ -30,7 +30,7 @@ struct Secret<'a> {
 }
 
 impl Database {
-    /// The row of a room; its version is that of the conversation.
+    /// Returns a room's row. Its version is that of the conversation.
     pub(crate) fn room_row(
         &self,
         slot: Slot,
@@ -59,7 +59,7 @@ impl Database {
         ])
     }
 
-    /// Reads the sealed part of a room.
+    /// Decrypts and decodes a room.
     pub(crate) fn room(&self, conversation: &RowKey, sealed: Vec<u8>) -> Result<Room, StoreError> {
         let plain = self.open_sealed(room_place(&[conversation]), sealed)?;
         let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ROOM));
@@ -75,7 +75,7 @@ impl Database {
         Ok(room)
     }
 
-    /// The row of an account of a room; its version is that of the conversation.
+    /// Returns a room member's row. Its version is that of the conversation.
     pub(crate) fn member_row(
         &self,
         slot: Slot,
@@ -127,7 +127,7 @@ impl Database {
         ])
     }
 
-    /// Reads standing and sealed part of an account's row, from `column` on.
+    /// Decodes a member's `standing` and `sealed`, from `column` on.
     pub(crate) fn member(
         &self,
         conversation: &RowKey,
@@ -143,7 +143,7 @@ impl Database {
         let plain = self.open_sealed(member_place(&[conversation, account]), sealed)?;
         let mut fields = Fields(&plain);
         let secret: Secret<'_> = fields.required().map_err(|_| self.undecodable(&ROOM_MEMBER))?;
-        // An application in the oldest format does not decode, and nothing follows it.
+        // A join request in the oldest format does not decode, and nothing follows it.
         let applied = fields.added().unwrap_or_else(|_| {
             fields.0 = &[];
             None

@@ -1,8 +1,8 @@
-//! The list of an account, in the account's own partition: its conversations, and the classes of devices that have logged in.
+//! An account's list, stored in its partition: its conversations, and the device classes that have logged in.
 //!
-//! Of conversations it is a superset of what the account takes part in: an entry is durable before a relation commits, and
-//! goes only after it has ended. Whether two accounts are friends, and whether an account is in a room, is asked of the
-//! conversation. A class of devices is listed once it has a cursor wherever it needs one.
+//! The conversations are a superset of those that the account takes part in: an entry is durable before a relation
+//! commits, and is removed only after the relation has ended. The conversation is authoritative for friendship and
+//! membership. A device class is listed once all its cursors exist.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -26,65 +26,57 @@ use crate::transaction::{Transaction, summary};
 /// One entry of an account's list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListedConversation {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// What it is.
     pub what: Listed,
 }
 
-/// What a listed conversation is.
+/// The kind of a listed conversation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Listed {
-    /// A chat with another account.
+    /// A direct conversation with this account.
     Direct(AccountId),
-    /// A room.
     Room(RoomId),
 }
 
-/// An entry that is to be in an account's list.
+/// A conversation to add to an account's list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListEntry {
-    /// Whose list.
     pub account: AccountId,
-    /// Epoch of the account's range, as the caller believes.
+    /// The expected epoch of the account's range.
     pub epoch: Epoch,
-    /// What is to be in it.
     pub listed: ListedConversation,
 }
 
-/// A class of devices that is to be in an account's list.
+/// A device class to add to an account's list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassEntry {
-    /// Whose list.
     pub account: AccountId,
-    /// Epoch of the account's range, as the caller believes.
+    /// The expected epoch of the account's range.
     pub epoch: Epoch,
-    /// Which class.
     pub class: DeviceClass,
 }
 
-/// Everything in an account's list.
+/// The content of an account's list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountList {
     /// In a fixed order.
     pub conversations: Vec<ListedConversation>,
-    /// Classes of devices that have logged in.
+    /// The device classes that have logged in.
     pub classes: Vec<DeviceClass>,
 }
 
 /// `listed` of a conversation.
 pub(crate) const CONVERSATION: i64 = 1;
-/// `listed` of a class of devices.
+/// `listed` of a device class.
 pub(crate) const DEVICE_CLASS: i64 = 2;
 /// `listed` of the row that holds the named devices.
 pub(crate) const DEVICES: i64 = 3;
 
-/// What became of an entry.
+/// The result of adding to a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
-    /// It is in the list.
     Listed,
-    /// The account was deleted, or is just being: nothing begins for it any more.
+    /// The account is deleted or being deleted, so nothing was added.
     Deleted,
 }
 
@@ -93,10 +85,7 @@ fn use_of(account: &AccountId, epoch: Epoch) -> (Slot, Epoch) {
 }
 
 impl Database {
-    /// Puts conversations into lists; those that are in them already stay.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Adds conversations to lists. Existing entries are unchanged. Safe to repeat.
     pub async fn list_conversations(
         &self,
         entries: &[ListEntry],
@@ -109,10 +98,7 @@ impl Database {
         self.list(&owners.collect::<Vec<_>>(), &rows, &[]).await
     }
 
-    /// Puts classes of devices into lists; those that are in them already stay.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Adds device classes to lists. Existing entries are unchanged. Safe to repeat.
     pub async fn list_classes(&self, entries: &[ClassEntry]) -> Result<Vec<Admitted<Listing>>, StoreError> {
         let rows = entries
             .iter()
@@ -169,10 +155,7 @@ impl Database {
         .await
     }
 
-    /// The conversations in the lists of accounts; see [`Database::lists_of`].
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the conversations in the lists of accounts; see [`Database::lists_of`].
     pub async fn conversations_of(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -182,10 +165,7 @@ impl Database {
         Ok(lists.into_iter().map(conversations).collect())
     }
 
-    /// The lists of accounts, in one query however many are asked.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the lists of accounts in one query.
     pub async fn lists_of(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -194,9 +174,6 @@ impl Database {
     }
 
     /// As [`Self::lists_of`], but returns `None` if the lists together may have more than `rows_max` rows.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn lists_within(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -275,7 +252,7 @@ impl Transaction {
             .collect()
     }
 
-    /// Which of the admitted rows are of accounts that were deleted.
+    /// Returns the indexes of the admitted rows whose account is deleted.
     pub(crate) async fn deleted_among(
         &self,
         rows: &[Row],

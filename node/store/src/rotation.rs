@@ -32,7 +32,6 @@ pub enum RotationStep {
     Switched,
     /// One batch was scanned.
     Reencrypted {
-        /// The table.
         table: &'static str,
         /// Rows that had an older key.
         rows: u64,
@@ -70,11 +69,11 @@ impl Database {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes one step towards `generation`, or towards a higher one that the database already requires. Several nodes may
-    /// call it at once, and it can be cancelled at any point.
+    /// Takes one step towards `generation`, or towards a higher one that the database already requires. Several nodes
+    /// may call it at once, and it can be cancelled at any point. Progress is kept after an error.
     ///
     /// # Errors
-    /// [`StoreError::StorageKeyMissing`], or any of the database. Progress is kept.
+    /// [`StoreError::StorageKeyMissing`] if this node lacks the key.
     pub async fn rotate(&self, generation: u32) -> Result<RotationStep, StoreError> {
         let state = self.refresh_key_state().await?;
         if state.required < generation {

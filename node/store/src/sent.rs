@@ -13,9 +13,6 @@ use crate::transaction::summary;
 
 impl Database {
     /// Returns the entry with this sender, client ID and content hash, which may be a tombstone.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn sent_entry(
         &self,
         epoch: Epoch,

@@ -1,6 +1,7 @@
-//! Login tokens: made by one node, taken by any other, once. The row of a used token can stay, to resume its session.
+//! Login tokens. Any node can redeem a token that another has issued, once. The row of a used token can stay, to resume
+//! its session.
 //!
-//! A token stands in the partition of its own hash and is found by its value alone; whose it is, is sealed in its row.
+//! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in the row.
 
 use tim_core::id::Epoch;
 use tim_core::{placement, push};
@@ -16,7 +17,7 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Where it is sealed whose a token is.
+/// Returns the cell that holds a token's encrypted owner.
 fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
         table: &TOKEN,
@@ -28,7 +29,7 @@ fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 /// The part of a token's row that [`Database::change_tokens`] can change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenRow {
-    /// Whose it is, in the caller's own form.
+    /// The owner, encoded by the caller.
     pub owner: Vec<u8>,
     /// When it expires, in Unix milliseconds.
     pub expires_ms: i64,
@@ -52,11 +53,8 @@ impl Database {
         ])
     }
 
-    /// Stores a token; it can be taken until `expires_ms` (Unix milliseconds). `owner` says whose it is, in the caller's own
-    /// form. The epoch is that of the token's own range.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Stores a token that can be redeemed until `expires_ms`. `owner` is encoded by the caller. `epoch` is that of the
+    /// token's range.
     pub async fn put_token(
         &self,
         epoch: Epoch,
@@ -80,10 +78,7 @@ impl Database {
         .await
     }
 
-    /// Whose a token is that could be taken just now.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns the owner of a token that is unused and has not expired.
     pub async fn find_token(
         &self,
         epoch: Epoch,
@@ -94,9 +89,6 @@ impl Database {
     }
 
     /// Returns the owner of a token that has been used and has not expired.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn find_used_token(
         &self,
         epoch: Epoch,
@@ -140,11 +132,9 @@ impl Database {
             .transpose()
     }
 
-    /// Takes a token; whether this caller is the first, and comes in time.
+    /// Redeems a token. Returns `false` if it has been used or has expired.
     ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] the token may be
-    /// used up; the client asks for another one.
+    /// After [`StoreError::CommitInDoubt`] the token may be used up, and the client requests another.
     pub async fn take_token(&self, epoch: Epoch, token: &[u8], now_ms: i64) -> Result<bool, StoreError> {
         let slot = placement::slot(token).0 as i32;
         let key = self.keys().token(token);
@@ -166,11 +156,8 @@ impl Database {
         .await
     }
 
-    /// Changes distinct tokens under their row locks, in one transaction. Returns each row as it is afterwards, expired or not,
-    /// and `None` for a token without a row.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] the rows may be changed.
+    /// Changes distinct tokens under their row locks, in one transaction. Returns each row as it is afterwards, expired
+    /// or not, and `None` for a token without a row.
     pub async fn change_tokens(
         &self,
         tokens: &[(Vec<u8>, Epoch)],
@@ -210,13 +197,10 @@ impl Database {
         .await
     }
 
-    /// Removes tokens, blocks and push registrations that have expired, and events that were handed over, wherever no repartition is under way; how many.
+    /// Deletes expired tokens, blocks and push registrations, and delivered events. Returns their number.
     ///
-    /// Whether one is there makes no difference once it has expired, so no node needs to do this at a certain
-    /// time. A range that is being copied keeps its rows: both sides are compared.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Expired rows have no effect, so any node may sweep at any time. A range that is being copied keeps its rows,
+    /// because both sides are compared.
     pub async fn sweep_expired(&self, now_ms: i64) -> Result<u64, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -227,7 +211,7 @@ impl Database {
                     .map(|fence| fence.from)
                     .collect();
                 transaction.take(&starts).await?;
-                // The fences as they are read under the lock decide.
+                // Only the fences that were read under their locks are authoritative.
                 let quiet: Vec<_> = transaction
                     .fences
                     .iter()
@@ -241,7 +225,7 @@ impl Database {
                     let over = [
                         (&TOKEN, "expires_ms <= ?", now_ms),
                         (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
-                        // By its index: what waits may be much.
+                        // The condition matches the index, because many events may be queued.
                         (&OUTBOX, "target IN (1, 2, 3, 4) AND sent = ?", 1),
                         (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
                         // Left over after push, or one of its providers, was turned off.

@@ -1,4 +1,4 @@
-//! Accounts, login tokens, and the lists of conversations.
+//! Accounts and their conversation lists.
 
 use super::Databases;
 use tim_catalogue::Report;
@@ -10,13 +10,13 @@ use tim_store::{
     StoreError,
 };
 
-/// How often an operation is repeated with a newer map before it fails.
+/// Attempts of an operation that a fence refuses.
 const MAP_ATTEMPTS: u32 = 20;
-/// Wait for the newer map, in milliseconds.
+/// Wait between attempts, during which a newer map can arrive.
 const MAP_WAIT_MS: u64 = 50;
 
 impl Databases {
-    /// Runs an operation where the id is, and again with a newer map when the fence refuses.
+    /// Runs an operation on the database that holds `id`. Retries with a newer map if the fence refuses it.
     pub(super) fn at<T, F>(
         &self,
         id: &[u8],
@@ -62,7 +62,7 @@ impl Databases {
         }
     }
 
-    /// Makes an account.
+    /// Creates an account.
     #[crate::boxed]
     pub async fn create_account(&self, account: &Account) -> Result<Created, Report> {
         self.at(account.id.as_bytes(), true, |database, epoch| async move {
@@ -71,7 +71,6 @@ impl Databases {
         .await
     }
 
-    /// Finds an account.
     #[crate::boxed]
     pub async fn find_account(&self, account: &AccountId) -> Result<Option<Account>, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
@@ -80,7 +79,6 @@ impl Databases {
         .await
     }
 
-    /// Whether an account was deleted.
     #[crate::boxed]
     pub async fn is_deleted(&self, account: &AccountId) -> Result<bool, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
@@ -89,7 +87,7 @@ impl Databases {
         .await
     }
 
-    /// Finds accounts, and those that were deleted; one answer each.
+    /// Returns the row of each account, including deleted ones.
     #[crate::boxed]
     pub async fn find_accounts(&self, accounts: &[AccountId]) -> Result<Vec<AccountRow>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
@@ -183,7 +181,7 @@ impl Databases {
         .await
     }
 
-    /// Returns, for each account that is deleted, what becomes of the messages it has sent.
+    /// Returns the policy for the sent messages of each account that is deleted.
     #[crate::boxed]
     pub async fn deleted_accounts(
         &self,
@@ -195,7 +193,7 @@ impl Databases {
         .await
     }
 
-    /// Puts a conversation into the lists of accounts, durably; one answer each.
+    /// Adds a conversation to the list of each account, durably. Returns one result per account.
     #[crate::boxed]
     pub async fn list_for_each(
         &self,
@@ -214,7 +212,7 @@ impl Databases {
         .await
     }
 
-    /// Adds each conversation to its account's list, with one transaction per database. Returns one answer each.
+    /// Adds each conversation to its account's list, with one transaction per database. Returns one result per entry.
     #[crate::boxed]
     pub async fn list_all(
         &self,
@@ -236,7 +234,7 @@ impl Databases {
         .await
     }
 
-    /// Puts a conversation into an account's list, durably.
+    /// Adds a conversation to an account's list, durably.
     #[crate::boxed]
     pub async fn list_conversation(
         &self,

@@ -1,4 +1,4 @@
-//! What the homes ask: versions of conversations, and transactions of messages.
+//! The storage operations of homes: loading conversation versions, and the group commit.
 
 use super::Databases;
 use tim_catalogue::Report;
@@ -9,7 +9,7 @@ use tim_core::id::{ConversationId, DatabaseName, Epoch};
 use tim_store::{AppendTime, StoreError, batch_result};
 
 impl Databases {
-    /// The versions of conversations; `None` when the database does not answer.
+    /// Loads the versions of conversations. Returns `None` if the database fails.
     #[crate::boxed]
     pub async fn load(
         &self,
@@ -25,7 +25,7 @@ impl Databases {
                 Err(refusal) => Load::Fenced(refusal),
                 Ok(state) => match state.room {
                     None => Load::Version(state.version),
-                    // Read after the version: who came or went in between shows as a conflict of the first commit.
+                    // Read after the version, so a join or leave in between makes the first commit conflict.
                     Some(room) => Load::Room {
                         version: state.version,
                         members: self.members_for_home(&database, conversation, *epoch).await?,
@@ -37,7 +37,7 @@ impl Databases {
         Some(loads)
     }
 
-    /// Runs one transaction of a home.
+    /// Commits one batch of a home.
     pub async fn run_batch(&self, name: &DatabaseName, conversations: Vec<ConversationBatch>) -> BatchResult {
         let Ok(database) = self.store.database(name) else {
             return BatchResult::Failed;
@@ -56,7 +56,7 @@ impl Databases {
         }
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));
         if result.as_ref().is_ok_and(|outcomes| outcomes.iter().any(fenced)) {
-            // Moved, or closing: then somebody must see that it does not stay so.
+            // The range has moved or is closing. The refresh loads the new map, or aborts a stalled cutover.
             self.need_map.notify_one();
         }
         if let Ok(outcomes) = &result {
@@ -69,7 +69,7 @@ impl Databases {
         batch_result(result)
     }
 
-    /// What is known of a conversation, for a check of rights.
+    /// Returns a conversation's state, for permission checks.
     #[crate::boxed]
     pub async fn conversation_state(
         &self,

@@ -1,4 +1,4 @@
-//! Gathers what many ask of one database: whoever comes while a query runs is part of the next one.
+//! Batches requests to one database: those that arrive while a query runs share the next one.
 
 use parking_lot::Mutex;
 use std::future::Future;
@@ -29,8 +29,8 @@ impl<J: Send + 'static> Batcher<J> {
         }
     }
 
-    /// Adds a job. If a worker is missing one begins: after `delay`, so that more may come, it calls `run` with at most
-    /// `batch_max` jobs at a time until none is left.
+    /// Adds a job, and starts a worker if one is needed. The worker waits `delay` for more jobs, then calls `run` with
+    /// at most `batch_max` jobs at a time until the queue is empty.
     pub(super) fn add<F, R>(self: &Arc<Self>, job: J, delay: Duration, batch_max: usize, run: F)
     where
         F: Fn(Vec<J>) -> R + Send + 'static,
@@ -39,7 +39,7 @@ impl<J: Send + 'static> Batcher<J> {
         {
             let mut inner = self.inner.lock();
             inner.jobs.push(job);
-            // One worker is enough until what waits exceeds what it will take at once.
+            // One worker per batch of queued jobs.
             let wanted = (inner.jobs.len() / batch_max + 1).min(self.workers_max);
             if inner.workers >= wanted {
                 return;
@@ -57,7 +57,7 @@ impl<J: Send + 'static> Batcher<J> {
         });
     }
 
-    /// The next jobs; without any the worker has ended.
+    /// Takes the next batch. If there is none, the calling worker is deregistered and must end.
     fn take(&self, batch_max: usize) -> Option<Vec<J>> {
         let mut inner = self.inner.lock();
         if inner.jobs.is_empty() {
@@ -71,7 +71,7 @@ impl<J: Send + 'static> Batcher<J> {
         Some(std::mem::replace(&mut inner.jobs, rest))
     }
 
-    /// How many wait.
+    /// Returns the number of queued jobs.
     #[cfg(test)]
     pub(super) fn length(&self) -> usize {
         self.inner.lock().jobs.len()
@@ -84,7 +84,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     #[tokio::test]
-    async fn what_comes_meanwhile_goes_together_and_nothing_is_left() {
+    async fn queue_is_drained_in_limited_batches() {
         let batcher = Arc::new(Batcher::new(1));
         let (sizes, mut seen) = mpsc::unbounded_channel();
         for job in 0..10 {

@@ -1,4 +1,4 @@
-//! Blocked accounts: each beside its account, listed over all databases.
+//! Account blocks. Each is stored in the database of its account.
 
 use super::Databases;
 use tim_catalogue::Report;
@@ -7,7 +7,7 @@ use tim_core::id::{AccountId, DatabaseName};
 use tim_store::{Block, BlockQuery};
 
 impl Databases {
-    /// Blocks an account until a time, or lifts its block by one that is over.
+    /// Blocks an account until a time. A time in the past lifts the block.
     #[crate::boxed]
     pub async fn block_account(&self, block: &Block) -> Result<(), Report> {
         let now_ms = crate::clock::wall_ms();
@@ -17,7 +17,7 @@ impl Databases {
         .await
     }
 
-    /// Until when an account is blocked, if it is.
+    /// Returns the end of an account's block in Unix milliseconds, if it is blocked.
     #[crate::boxed]
     pub async fn blocked_until(&self, account: &AccountId) -> Result<Option<i64>, Report> {
         let now_ms = crate::clock::wall_ms();
@@ -51,7 +51,7 @@ impl Databases {
         Ok(blocks.iter().filter(is_duplicate).count())
     }
 
-    /// The blocks of one database that are in force and were said after a time; at most `most`.
+    /// Returns up to `most` active blocks of one database that were set after `said_after_ms`.
     #[crate::boxed]
     pub async fn list_blocks(
         &self,

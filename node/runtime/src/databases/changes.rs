@@ -10,7 +10,7 @@ use tim_core::feature::Feature;
 use tim_core::id::ConversationId;
 use tim_wire::extension::message::ATTACHMENT;
 
-/// The most affected accounts that wait per conversation.
+/// The most affected accounts that are queued per conversation.
 const AFFECTED_MAX: usize = 2_000;
 
 fn retried(known: &KnownEntry) -> Outcome<'_> {

@@ -1,4 +1,4 @@
-//! Events for others outside about accounts that come and go.
+//! Presence events for webhooks.
 
 use super::Databases;
 use std::collections::HashMap;
@@ -7,7 +7,7 @@ use tim_core::id::{AccountId, DatabaseName};
 use tim_store::Recipient;
 
 impl Databases {
-    /// Accounts, those of one database together.
+    /// Groups accounts by their database.
     pub fn by_database(&self, accounts: Vec<AccountId>) -> Vec<Vec<AccountId>> {
         let mut parts: HashMap<DatabaseName, Vec<AccountId>> = HashMap::new();
         for account in accounts {
@@ -17,7 +17,8 @@ impl Databases {
         parts.into_values().collect()
     }
 
-    /// Keeps an event for each account that came or went since those outside were last told; whether that is so.
+    /// Queues a presence event for each account whose last reported state differs from `online`. Returns, per account,
+    /// whether it did.
     #[crate::boxed]
     pub async fn put_presence_events(
         &self,

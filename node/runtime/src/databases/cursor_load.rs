@@ -1,4 +1,4 @@
-//! Whether the node saves so many cursors that it should save each less often.
+//! Measures the rate of cursor updates. A busy node saves each cursor less often.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tim_core::time::Moment;

@@ -1,4 +1,4 @@
-//! Moving delivered cursors: everything that was confirmed within a moment in one transaction per database.
+//! Advances delivery cursors. Confirmations are batched into one transaction per database.
 
 use super::Databases;
 use super::reads::{commits_lost, tell};
@@ -10,10 +10,10 @@ use tim_core::session::Event;
 use tim_store::{Advanced, CursorAdvance, PositionQuery};
 use tokio::time::Instant;
 
-/// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
-/// knows by their ids; in return a transaction carries the confirmations of many.
+/// How long confirmations are batched. A device that disconnects within this time gets its last messages again, and
+/// deduplicates them by ID.
 const GATHER: Duration = Duration::from_millis(50);
-/// The same on a busy node, because every node sends these transactions to every database.
+/// [`GATHER`] on a busy node. It is longer because every node sends these transactions to every database.
 const BUSY_GATHER: Duration = Duration::from_millis(250);
 /// How long a busy node withholds the results of updates. A session has one update in flight per conversation, so its next
 /// one covers all confirmations of this period. A crash redelivers them; a session that ends saves them without this delay.
@@ -39,7 +39,7 @@ impl LastFailure {
     }
 }
 
-/// A cursor to be moved.
+/// A queued cursor update.
 #[derive(Debug)]
 pub(super) struct MoveJob {
     mailbox: Arc<Mailbox>,
@@ -49,12 +49,12 @@ pub(super) struct MoveJob {
     epoch: Epoch,
     from: Seq,
     to: Seq,
-    /// The session has ended: what stood elsewhere by an earlier move of it is moved on from there.
+    /// The session has ended. If an earlier update of it has advanced the cursor, this one is retried from there.
     last: bool,
 }
 
 impl Databases {
-    /// Moves a cursor, if it still is where the session saw it; the answer is posted.
+    /// Advances a cursor if it is still at `from`, and posts the result to the session.
     pub fn move_cursor(
         self: &Arc<Self>,
         mailbox: &Arc<Mailbox>,
@@ -86,7 +86,7 @@ impl Databases {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 Box::pin(databases.move_cursors(&name, jobs)).await;
-                // The next transaction takes what is confirmed until then.
+                // Lets confirmations accumulate for the next transaction.
                 tokio::time::sleep(databases.gather(last)).await;
             }
         });
@@ -102,7 +102,7 @@ impl Databases {
         self.cursor_load.is_busy(crate::clock::now())
     }
 
-    /// The client of a session that has ended may reconnect at once.
+    /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at once.
     fn gather(&self, last: bool) -> Duration {
         if !last && self.is_busy_with_cursors() {
             BUSY_GATHER
@@ -111,7 +111,7 @@ impl Databases {
         }
     }
 
-    /// Returns the jobs whose entries exist in the database, and answers the others.
+    /// Returns the jobs whose entries exist in the database, and fails the others.
     async fn within_heads(&self, name: &DatabaseName, jobs: Vec<MoveJob>) -> Vec<MoveJob> {
         let query = |job: &MoveJob| PositionQuery {
             conversation: job.conversation,
@@ -201,7 +201,7 @@ impl Databases {
         report_moved(moved, self.is_busy_with_cursors());
     }
 
-    /// The last move of a session, once more from where the cursor stands now.
+    /// Retries a session's last update from the current cursor.
     fn move_on(self: &Arc<Self>, job: MoveJob, cursor: Seq) {
         if cursor < job.to {
             self.move_cursor(

@@ -113,14 +113,15 @@ impl Databases {
         self.declared.opened.borrow().contains(name)
     }
 
-    /// Those that work in the background may look into. One that was just named has no tables yet, or is somebody else's.
+    /// Returns the databases that background tasks may query. A newly declared one may have no tables yet, or belong to
+    /// another cluster.
     pub fn migrated(&self) -> Vec<DatabaseName> {
         let mut names = self.store.databases();
         names.retain(|name| self.is_open(name));
         names
     }
 
-    /// A database is open, and migrated.
+    /// Records that a database is open and migrated.
     pub(super) fn is_open_now(&self, name: &DatabaseName) {
         self.troubles.answered(name, true);
         self.board
@@ -130,7 +131,7 @@ impl Databases {
             .opened
             .send_if_modified(|opened| opened.insert(name.clone()));
         if is_new {
-            // Its fences may say what was only guessed.
+            // Its fences may replace a guessed part of the map.
             self.need_map.notify_one();
         }
     }

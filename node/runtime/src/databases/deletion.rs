@@ -1,4 +1,4 @@
-//! The steps of deleting an account, each where its rows are; and what goes by itself when it is old.
+//! The steps of account deletion, and retention.
 
 use super::Databases;
 use tim_catalogue::Report;
@@ -7,7 +7,7 @@ use tim_core::placement;
 use tim_store::{DeletedId, Deletion, Detached, Removal, Retention, StoreError, WalkCursor, Walked};
 
 impl Databases {
-    /// Writes the task; see [`tim_store::Database::begin_deletion`].
+    /// Stores the deletion task; see [`tim_store::Database::begin_deletion`].
     #[crate::boxed]
     pub async fn begin_deletion(
         &self,
@@ -20,7 +20,7 @@ impl Databases {
         .await
     }
 
-    /// The accounts of one database that are being deleted.
+    /// Returns the pending account deletions of one database.
     #[crate::boxed]
     pub async fn deletions(&self, name: &DatabaseName) -> Result<Vec<Deletion>, Report> {
         let result = self.database(name)?.deletions().await;
@@ -28,7 +28,7 @@ impl Databases {
         result.map_err(|error| error.report())
     }
 
-    /// Ends what two accounts are to each other.
+    /// Resets the relations of a direct conversation.
     #[crate::boxed]
     pub async fn detach_from_chat(&self, conversation: &ConversationId) -> Result<(), Report> {
         self.at(&conversation.0, true, |database, epoch| async move {
@@ -37,7 +37,7 @@ impl Databases {
         .await
     }
 
-    /// Takes an account out of a room; with `announce`, webhooks report it.
+    /// Removes an account from a room. With `announce`, webhooks report it.
     #[crate::boxed]
     pub async fn detach_from_room(
         &self,
@@ -55,7 +55,7 @@ impl Databases {
         .await
     }
 
-    /// Takes an account out of the next entries of a conversation; the last place that was looked at.
+    /// Erases an account from the next page of a conversation's entries. Returns the last position scanned.
     #[crate::boxed]
     pub async fn erase_entries(
         &self,
@@ -84,7 +84,7 @@ impl Databases {
         .await
     }
 
-    /// Removes an account's rows beside a conversation.
+    /// Removes an account's other rows in a conversation.
     #[crate::boxed]
     pub async fn remove_traces(
         &self,
@@ -132,7 +132,7 @@ impl Databases {
         .await
     }
 
-    /// One page of a walk over the conversations of a database.
+    /// Applies retention to one page of a database's conversations.
     #[crate::boxed]
     pub async fn trim_page(
         &self,
@@ -157,7 +157,7 @@ impl Databases {
         result.map_err(|error| error.report())
     }
 
-    /// Removes the rest, and with it the task.
+    /// Removes the account's remaining rows and its deletion task.
     #[crate::boxed]
     pub async fn finish_deletion(&self, account: &AccountId, id: DeletedId) -> Result<Removal, Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {

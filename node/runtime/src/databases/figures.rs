@@ -1,4 +1,4 @@
-//! What `tim status` shows of a database beside how it goes: asked now and then, in a task of its own.
+//! Database statistics for `tim status`, polled in the background.
 
 use super::Databases;
 use parking_lot::RwLock;
@@ -8,24 +8,22 @@ use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_store::StoreError;
 
-/// Longest wait for one figure: a server that sums up thousands of files leaves it unknown.
+/// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
 const FIGURE_LIMIT: Duration = Duration::from_secs(1);
 
-/// How often a database is asked for its size.
 const SIZE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What is known of a database; nothing where it has not said so.
+/// Statistics of a database. A field is `None` until its query has succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// Bytes it takes.
     pub size_bytes: Option<u64>,
-    /// Number of its schema.
+    /// The schema version.
     pub schema: Option<u64>,
-    /// Messages it held when this node opened it.
+    /// The number of messages when this node opened the database.
     pub messages: Option<u64>,
 }
 
-/// Figures by database.
+/// Statistics by database.
 #[derive(Debug, Default)]
 pub(super) struct KnownFigures(RwLock<HashMap<DatabaseName, Figures>>);
 
@@ -40,20 +38,20 @@ impl KnownFigures {
 }
 
 impl Databases {
-    /// What is known of a database.
+    /// Returns the latest statistics of a database.
     pub fn figures(&self, name: &DatabaseName) -> Figures {
         self.figures.of(name)
     }
 }
 
-/// What a database answered; that it did not is no trouble of its own, the keeper tells of those.
+/// Logs a failed query. It does not affect the database's health, which the probe reports.
 fn told<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T> {
     answer
         .inspect_err(|error| tracing::debug!(database = %name, %error, "a figure stays unknown"))
         .ok()
 }
 
-/// Asks a database that has been migrated for the number of its schema.
+/// Reads the schema version of a migrated database.
 pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     if let Ok(database) = databases.store.database(name) {
         let schema = told(name, database.schema_number(FIGURE_LIMIT).await);
@@ -61,7 +59,7 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     }
 }
 
-/// Asks an open database again and again until it is closed.
+/// Polls the statistics of an open database until it is closed.
 pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     let known = &databases.figures;
     if let Ok(database) = databases.store.database(&name) {
@@ -77,7 +75,7 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
 
 async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
     if databases.trouble_at(name).is_some() {
-        // It has other things to do.
+        // Adds no load to an unhealthy database.
         return None;
     }
     let database = databases.store.database(name).ok()?;
@@ -89,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_told_is_not_known_and_one_answer_leaves_the_others() {
+    fn statistics_start_unknown_and_change_independently() {
         let known = KnownFigures::default();
         let name = DatabaseName::new("d0").unwrap();
         assert_eq!(known.of(&name), Figures::default());

@@ -11,17 +11,17 @@ use tim_core::id::DatabaseName;
 use tim_store::connection::within;
 use tim_store::{Database, Dsn, Limits, Retry, StoreError};
 
-/// How often the file with the DSN is looked at and the database asked while all is well: often enough for `tim status` to
-/// tell of a database that is down within five seconds though nobody writes to it.
+/// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage of an idle
+/// database within five seconds.
 const CALM_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A database that answers neither the keeper nor anybody else for this long is told as silent.
+/// A database that responds to neither the probe nor any request for this long is reported as timed out.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// Why a database cannot be used, and how sure that is.
+/// Why a database cannot be used, and how certain that is.
 type Finding = (Report, Evidence);
 
-/// What a keeper needs.
+/// The connection manager of one database.
 #[derive(Debug)]
 pub(super) struct Keeper {
     pub(super) name: DatabaseName,
@@ -153,7 +153,7 @@ impl Keeper {
 pub(super) async fn keep(keeper: Keeper) {
     let mut used = None;
     let mut database = keeper.open_until_ready(&mut used, false).await;
-    // Before it counts as open: whoever hears that it is also hears which schema it has.
+    // Before the database counts as open, so that the status of an open database always has its schema version.
     figures::learn_schema(&keeper.databases, &keeper.name).await;
     keeper.databases.is_open_now(&keeper.name);
     let figures = figures::follow(Arc::clone(&keeper.databases), keeper.name.clone());

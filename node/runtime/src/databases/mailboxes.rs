@@ -31,7 +31,7 @@ struct Job<I, T> {
 
 type Write = Job<((MailboxId, Operation), Context), Position>;
 
-/// What waits for one database.
+/// The mailbox jobs that are queued for one database.
 #[derive(Debug)]
 pub(super) struct Queues {
     writes: Arc<Batcher<Write>>,

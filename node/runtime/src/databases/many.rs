@@ -1,4 +1,4 @@
-//! Questions about many ids at once: one query per database that holds any of them.
+//! Queries for many IDs at once, grouped by database.
 
 use super::{Databases, SESSIONS_PER_QUERY_MAX};
 use std::collections::HashMap;
@@ -6,13 +6,14 @@ use tim_catalogue::Report;
 use tim_core::id::{DatabaseName, Epoch};
 use tim_store::{Admitted, Database, StoreError};
 
-/// How often what a fence refuses is asked again with a newer map.
+/// Attempts for keys that a fence refuses.
 const MAP_ATTEMPTS: u32 = 20;
-/// Wait for the newer map, in milliseconds.
+/// Wait between attempts, during which a newer map can arrive.
 const MAP_WAIT_MS: u64 = 50;
 
 impl Databases {
-    /// One answer per key, in order.
+    /// Runs `query` on the database of each key, and returns one result per key, in order. Retries the keys that a
+    /// fence refuses with a newer map.
     pub(super) async fn of_each<K, T, F>(
         &self,
         keys: &[K],

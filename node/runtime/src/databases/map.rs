@@ -1,8 +1,8 @@
-//! The partition map as the fences say it: what a new cluster begins with, and what changed when a fence refuses.
+//! Builds the partition map from the fences: at startup, and whenever a fence refuses an operation.
 //!
-//! The truth about a range is its fence row, so the map is read from all fences. Of two descriptions of a slot the one
-//! with the higher epoch is newer. A database that does not answer keeps nobody from knowing the ranges of the others:
-//! what it holds stays as it was known.
+//! A range's fence row is authoritative, so the map is read from the fences of all databases. If two fences cover a
+//! slot, the one with the higher epoch wins. An unreachable database keeps its last known ranges, and does not hide
+//! changes to the others.
 
 use super::Databases;
 use crate::engine::{Engine, Input};
@@ -17,22 +17,22 @@ use tim_core::placement::SLOT_COUNT;
 use tim_store::{Fence, FenceState, Store, StoreError};
 use tokio::time::Instant;
 
-/// Fences are read again at most this often.
+/// The shortest time between two reads of the fences.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(20);
-/// A refusal that reading did not explain (the other side is just being opened) is looked into again after this.
+/// Wait before the next read while a cutover is in progress or a database is unreachable.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// The fences are read this often without a reason: a change that nobody here has met.
+/// The polling interval, which finds changes that no operation of this node has run into.
 const WATCH_NOTHING: Duration = Duration::from_secs(10);
 
-/// How long a cut-over may keep writes waiting before any node ends it: its coordinator is dead or stuck. Well over the
-/// longest pause a coordinator allows itself.
+/// How long a cutover may block writes before any node aborts it, assuming that its coordinator has failed. It is well
+/// above the longest pause that a coordinator allows.
 const CLOSING_MAX: Duration = Duration::from_secs(3);
 
-/// Cut-overs that are under way, by database, first slot and number, and since when this node sees them.
+/// When this node first saw each cutover in progress, by database, first slot and attempt.
 type Closings = HashMap<(DatabaseName, Slot, u64), Instant>;
 
-/// The ranges that fences describe, or the first slot that none has.
+/// Returns the map that the fences describe, or the first slot that none covers.
 fn assemble(fences: &[(DatabaseName, HomePlacement, Fence)]) -> Result<PartitionMap, Slot> {
     let mut held: Vec<(&DatabaseName, HomePlacement, &Fence)> = fences
         .iter()
@@ -77,7 +77,7 @@ fn newest_moved(
         .max_by_key(|(_, fence)| fence.epoch)
 }
 
-/// Whether `candidate` knows something newer than `present`.
+/// Returns whether `candidate` has a higher epoch than `present` for some slot, and a lower one for none.
 fn is_newer(candidate: &PartitionMap, present: &PartitionMap) -> bool {
     let starts = candidate
         .ranges()
@@ -87,26 +87,26 @@ fn is_newer(candidate: &PartitionMap, present: &PartitionMap) -> bool {
     let epochs: Vec<(Epoch, Epoch)> = starts
         .map(|from| (candidate.range_of(from).epoch, present.range_of(from).epoch))
         .collect();
-    // A mixture of older and newer is the sight of a change under way; it is read again.
+    // A mix of older and newer epochs means that the read overlapped a change. The next read resolves it.
     epochs.iter().all(|(new, old)| new >= old) && epochs.iter().any(|(new, old)| new > old)
 }
 
-/// What the databases that answer say.
+/// The fences of the databases that responded.
 struct Seen {
     fences: Vec<(DatabaseName, HomePlacement, Fence)>,
     answered: Vec<DatabaseName>,
-    /// Why the first of the others does not answer.
+    /// The error of the first database that did not respond.
     error: Option<StoreError>,
 }
 
 impl Seen {
-    /// Also of one that this node does not know yet: its configuration may be on the way.
+    /// Also true for a database that this node does not know yet, because its configuration may be late.
     fn is_silent(&self, name: &DatabaseName) -> bool {
         !self.answered.contains(name)
     }
 
-    /// The map of the fences; what only silent databases can hold is as `fallback` has it, or, where that is a
-    /// `guess`, at an epoch that any database refuses and any news replaces.
+    /// Returns the map of the fences. Slots that only an unreachable database can hold are taken from `fallback`. If
+    /// that is a `guess`, they get epoch 0, which every database refuses and every real fence replaces.
     fn map(&self, fallback: &PartitionMap, guess: bool) -> Result<PartitionMap, Slot> {
         let mut fences = self.fences.clone();
         loop {
@@ -118,7 +118,7 @@ impl Seen {
         }
     }
 
-    /// A stand-in for the fence that nobody can read, from `hole` to where something is known again.
+    /// Returns a substitute for an unreadable fence, from `hole` to the next known range.
     fn patch(
         &self,
         hole: Slot,
@@ -161,7 +161,7 @@ impl Seen {
     }
 }
 
-/// Asks all databases at once: one that is away must not make the others wait.
+/// Reads all databases concurrently, so that an unreachable one does not delay the others.
 async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
     let mut names: Vec<DatabaseName> = names.iter().cloned().chain(store.databases()).collect();
     names.sort_unstable();
@@ -195,11 +195,10 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
     seen
 }
 
-/// The map of the cluster when the node starts; founds the cluster if it is new, for which all databases must answer.
-/// A new cluster starts at the feature level `level`.
+/// Returns the map at startup. Founds a new cluster at the feature level `level`, for which all databases must respond.
 ///
-/// Several nodes may do this at once: a database gets fences only while it has none, and only as long as the fences of
-/// all databases together leave slots out, so a database that is added later stays empty until ranges are moved to it.
+/// Several nodes may do this concurrently. A database gets fences only if it has none and the fences of all databases
+/// leave slots uncovered. So a database that is added later stays empty until ranges are moved to it.
 pub(super) async fn founding_map(
     store: &Store,
     partitioning: &tim_config::Partitioning,
@@ -217,7 +216,7 @@ pub(super) async fn founding_map(
     if let Ok(map) = assemble(&seen.fences) {
         return Ok(map);
     }
-    // What is missing may be in a database that does not answer: to found it again elsewhere would split the cluster.
+    // The missing slots may be in an unreachable database. Creating them again elsewhere would split the cluster.
     if let Some(error) = seen.error {
         return Err(error);
     }
@@ -256,7 +255,7 @@ pub(super) async fn founding_map(
     assemble(&seen.fences).map_err(|slot| {
         let database = seen.fences.first().map(|(name, ..)| name.clone());
         StoreError::StepRefused {
-            // Without any database the configuration is refused before this is reached.
+            // A configuration without databases is rejected earlier.
             database: database.unwrap_or_else(|| first_name(&names)),
             reason: if slot.0 == 0 {
                 "no fence covers slot 0"
@@ -276,7 +275,7 @@ fn first_name(names: &[String]) -> DatabaseName {
 }
 
 impl Databases {
-    /// Takes a map if it is newer; whether it was.
+    /// Installs and returns `candidate` if it is newer than the current map.
     pub fn adopt(&self, candidate: PartitionMap) -> Option<Arc<PartitionMap>> {
         let present = self.map.load_full();
         if !is_newer(&candidate, &present) {
@@ -292,8 +291,8 @@ impl Databases {
         Some(candidate)
     }
 
-    /// The map with which a node may start while not all databases answer: the cluster exists, and what the silent
-    /// ones hold is guessed until they say it themselves. `None` while nothing says that there is a cluster.
+    /// Returns a map to start with while some databases are unreachable. Their ranges are taken from `guess` until they
+    /// respond. Returns `None` if no fence shows that the cluster exists.
     #[crate::boxed]
     pub async fn partial_map(&self, guess: &PartitionMap) -> Option<PartitionMap> {
         let seen = read_fences(&self.store, &self.declared()).await;
@@ -301,7 +300,7 @@ impl Databases {
         exists.then(|| seen.map(guess, true).ok()).flatten()
     }
 
-    /// A newer map, if there is one, and whether all databases have answered.
+    /// Reads the fences. Returns the new map, if any, and whether all databases responded.
     async fn refresh(&self, closings: &mut Closings) -> (Option<Arc<PartitionMap>>, bool) {
         let seen = read_fences(&self.store, &self.declared()).await;
         self.end_stuck_closings(&seen.fences, closings).await;
@@ -349,7 +348,8 @@ impl Databases {
         *closings = seen;
     }
 
-    /// Once the source says "moved", any node may open the target: its coordinator may be dead.
+    /// Completes a move. Once the source's fence is `moved`, any node may open the target, because the coordinator may
+    /// have failed.
     async fn open_target_of(&self, fences: &[(DatabaseName, HomePlacement, Fence)], slot: Slot) {
         let Some((source, _)) = newest_moved(fences, slot) else {
             return;
@@ -362,12 +362,12 @@ impl Databases {
     }
 }
 
-/// Reads the fences whenever one has refused, and tells the engine what is new, until the process ends.
+/// Rereads the fences after every refusal, and posts new maps to the engine. Never returns.
 #[crate::boxed]
 pub async fn follow(databases: Arc<Databases>, engine: Engine) {
     let mut closings = Closings::new();
     loop {
-        // A cut-over is watched until it is over, also when nobody writes any more.
+        // A cutover is polled until it ends, even if no more writes arrive.
         let watched = if closings.is_empty() { WATCH_NOTHING } else { AGAIN };
         let _ = tokio::time::timeout(watched, databases.need_map.notified()).await;
         let (newer, complete) = databases.refresh(&mut closings).await;
@@ -375,7 +375,7 @@ pub async fn follow(databases: Arc<Databases>, engine: Engine) {
             engine.post(Input::Map(map));
         }
         if !complete {
-            // Whoever is refused rings again; a database that comes back does, too.
+            // The next refusal, or the recovery of a database, triggers another read.
             tokio::time::sleep(AGAIN).await;
         }
         tokio::time::sleep(REFRESH_INTERVAL).await;
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn fences_make_a_map_and_a_hole_is_named() {
+    fn fences_assemble_into_a_map_or_report_the_gap() {
         let d1 = DatabaseName::new("d1").unwrap();
         let source = of("d0", fence(0, 1_000, 1, FenceState::Open));
         let moved = of("d0", fence(1_000, SLOT_COUNT, 2, FenceState::Moved(d1)));
@@ -426,14 +426,14 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_database_keeps_what_was_known_and_hides_nothing() {
+    fn unreachable_database_keeps_its_known_ranges() {
         let [d0, d1, d2] = ["d0", "d1", "d2"].map(|name| DatabaseName::new(name).unwrap());
         let before = assemble(&[
             of("d0", fence(0, 1_000, 1, FenceState::Open)),
             of("d1", fence(1_000, SLOT_COUNT, 3, FenceState::Open)),
         ])
         .unwrap();
-        // d1 is away; meanwhile a part of d0 has moved to d2, which is away, too, and a part of d1 to d0.
+        // d1 is unreachable. Meanwhile part of d0 has moved to d2, which is also unreachable, and part of d1 to d0.
         let seen = Seen {
             fences: vec![
                 of("d0", fence(0, 500, 1, FenceState::Open)),
@@ -545,7 +545,7 @@ mod tests {
     }
 
     #[test]
-    fn only_higher_epochs_are_news() {
+    fn map_is_newer_only_with_higher_epochs() {
         let before = assemble(&[of("d0", fence(0, SLOT_COUNT, 1, FenceState::Open))]).unwrap();
         let after = assemble(&[
             of("d0", fence(0, 1_000, 1, FenceState::Open)),

@@ -1,9 +1,9 @@
-//! The databases as the node's other parts use them: by conversation and account, through the map, with their troubles
-//! kept in one place.
+//! The node's access to its databases. Routes operations by conversation or account through the partition map, and
+//! tracks each database's health.
 //!
-//! Questions of many sessions are gathered: one query per database answers all that came while the last one ran
-//! ([`batcher`]). What a fence refuses asks for a newer map ([`map`]) and is answered as a failure, which every
-//! caller repeats.
+//! Requests of many sessions are batched: one query per database serves all that arrived while the last one ran
+//! ([`batcher`]). A refusal by a fence triggers a refresh of the map ([`map`]) and is returned as a failure, which
+//! every caller retries.
 
 mod accounts;
 mod append;
@@ -75,12 +75,12 @@ use undelivered::{UNDELIVERED_WORKERS, UndeliveredJob};
 /// Most sessions whose lists or positions are read by one query.
 const SESSIONS_PER_QUERY_MAX: usize = 256;
 
-/// All databases of the cluster, by the map.
+/// All databases of the cluster, routed by the partition map.
 #[derive(Debug)]
 pub struct Databases {
     store: Store,
     map: ArcSwap<PartitionMap>,
-    /// Rung when a fence knows of a change that this node does not.
+    /// Notified to refresh the map, as when a fence has refused an operation.
     pub need_map: Arc<Notify>,
     /// Changes to contacts and rooms that sessions have not been notified of.
     pub changes: CoalescingQueue<ConversationId, Change>,
@@ -97,7 +97,7 @@ pub struct Databases {
     pub mailbox_changes: CoalescingQueue<tim_core::mailbox::MailboxId, ()>,
     /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
     pub owed_to_router: tokio::sync::watch::Sender<()>,
-    /// Dates the events of replicated conversations.
+    /// Timestamps the events of replicated conversations.
     pub event_clock: crate::clock::SharedEventClock,
     /// The disk quotas for other clusters.
     pub remote_storage: RemoteStorage,
@@ -107,20 +107,20 @@ pub struct Databases {
     board: Arc<Board>,
     troubles: Troubles,
     figures: KnownFigures,
-    /// For lists of the members of large rooms.
+    /// Limits concurrent member lists of large rooms.
     long_lists: Semaphore,
     lists: inbox::ListCache,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
 }
 
-/// What waits for one database.
+/// The jobs that are queued for one database.
 #[derive(Debug)]
 struct Queues {
     undelivered: Arc<Batcher<UndeliveredJob>>,
     checks: Arc<Batcher<UndeliveredJob>>,
     fetches: Arc<Batcher<FetchJob>>,
     cursors: Arc<Batcher<MoveJob>>,
-    /// Of sessions that have ended.
+    /// The final cursor updates of sessions that have ended.
     last_cursors: Arc<Batcher<MoveJob>>,
     cursor_failure: cursors::LastFailure,
     member_states: Arc<Batcher<MemberStateJob>>,
@@ -133,7 +133,7 @@ impl Default for Queues {
             undelivered: Arc::new(Batcher::new(UNDELIVERED_WORKERS)),
             checks: Arc::new(Batcher::new(1)),
             fetches: Arc::new(Batcher::new(reads::FETCH_WORKERS)),
-            // One at a time: each transaction carries everything that was confirmed meanwhile.
+            // One worker: each transaction carries all confirmations since the previous one.
             cursors: Arc::new(Batcher::new(1)),
             last_cursors: Arc::new(Batcher::new(1)),
             cursor_failure: cursors::LastFailure::default(),
@@ -171,17 +171,17 @@ impl Databases {
         }
     }
 
-    /// The databases themselves, for the steps of a repartition.
+    /// Returns the unrouted databases, for the steps of a repartition.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The map in use.
+    /// Returns the current partition map.
     pub fn map(&self) -> Arc<PartitionMap> {
         self.map.load_full()
     }
 
-    /// Takes the map that the fences or the others say, in place of the guess from the configuration.
+    /// Replaces the guess from the configuration with the map from the fences or from other nodes.
     pub fn begin_with(&self, map: Arc<PartitionMap>) {
         self.map.store(map);
     }
@@ -197,14 +197,14 @@ impl Databases {
         Arc::clone(self.queues.write().entry(name.clone()).or_default())
     }
 
-    /// Where an id is, and the epoch of its range.
+    /// Returns the database that holds an ID, and the epoch of its range.
     fn place(&self, id: &[u8]) -> (DatabaseName, Epoch) {
         let map = self.map.load();
         let range = map.range_of_id(id);
         (range.database.clone(), range.epoch)
     }
 
-    /// What keeps the database of a conversation from taking messages just now.
+    /// Returns the error, if any, for which a conversation's database currently refuses messages.
     pub fn trouble_of(&self, conversation: &ConversationId) -> Option<Report> {
         if self.troubles.is_quiet() {
             return None;
@@ -221,17 +221,17 @@ impl Databases {
                 .refuses_reads(&self.place(id).0, crate::clock::now())
     }
 
-    /// Whether a database answers, and what is wrong with it.
+    /// Returns the current error of a database, if any.
     pub fn trouble_at(&self, database: &DatabaseName) -> Option<Report> {
         self.troubles.at(database)
     }
 
-    /// A database cannot be opened, or its server does not even take connections.
+    /// Records that a database cannot be opened.
     fn told(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
         self.troubles.told(database, report, evidence);
     }
 
-    /// Keeps in mind how an operation went; a fence's refusal is no trouble of the database.
+    /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh instead.
     fn note<T>(&self, database: &DatabaseName, result: &Result<T, StoreError>, wrote: bool) {
         match result {
             Ok(_) => self.troubles.answered(database, wrote),

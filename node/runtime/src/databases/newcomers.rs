@@ -1,21 +1,21 @@
-//! Classes of devices that log in for the first time.
+//! The first login of a device class.
 //!
-//! Such a class gets a cursor in each conversation of its account, where the account's other devices are: it is not given what
-//! was read long ago. When all of them are durable the account's list names the class, and from then on it misses nothing: a
-//! conversation in which it has no cursor is one that began without it, and is read from the beginning. Whatever fails on the
-//! way leaves a class that is still new, with the cursors that it has got.
+//! A new class gets a cursor in each conversation of its account, at the position of the account's other devices, so
+//! that it does not receive messages that were read long ago. Once all cursors are durable, the class is added to the
+//! account's list. From then on it misses nothing: a conversation in which it has no cursor began later, and is read
+//! from the start. After a failure the class is still new, and keeps the cursors created so far.
 
 use super::Databases;
 use super::reads::FetchJob;
 use tim_core::id::{DatabaseName, Seq};
 use tim_store::{Advanced, ClassEntry, CursorAdvance, Position};
 
-/// Most cursors that one transaction makes.
+/// Most cursors that one transaction creates.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
 
 impl Databases {
-    /// Makes the cursors of new classes, each where it begins; where each stands now, as another session of the class may have
-    /// been faster. Nothing for one that could not be made.
+    /// Creates the cursors of new classes. Returns the current position of each, because another session of the class
+    /// may have been faster, or `None` if it failed.
     pub(super) async fn begin_newcomers(
         &self,
         name: &DatabaseName,
@@ -45,7 +45,7 @@ impl Databases {
         cursors
     }
 
-    /// Names classes in the lists of their accounts; whether each is durable.
+    /// Adds classes to the lists of their accounts. Returns whether each is durable.
     pub(super) async fn list_classes(&self, name: &DatabaseName, entries: &[ClassEntry]) -> Vec<bool> {
         if entries.is_empty() {
             return Vec::new();
@@ -63,7 +63,8 @@ impl Databases {
         entries.iter().map(is_listed).collect()
     }
 
-    /// Where a session begins that was told of a conversation before its search was answered.
+    /// Returns the starting cursor of a session that was notified of a conversation before its search for undelivered
+    /// messages ended.
     pub(super) async fn begins_at(
         &self,
         name: &DatabaseName,

@@ -1,4 +1,4 @@
-//! What sessions ask to be given: entries of conversations, and pages of history.
+//! Reads for sessions: entries of conversations, and pages of history.
 
 use super::Databases;
 use super::shown::{Next, Reader};
@@ -18,10 +18,11 @@ pub(super) const FETCH_WORKERS: usize = 4;
 const FETCHES_AT_ONCE: usize = 64;
 /// Most entries in that statement.
 const ENTRIES_PER_QUERY_MAX: usize = 1_024;
-/// Messages on a page of history, in bytes: what waits for one connection, and what JSON clients get in one frame.
+/// The size of a history page. It bounds the memory queued for one connection, and the frame that a JSON client
+/// receives.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
-/// A session that fetches entries.
+/// A session's queued request for entries.
 #[derive(Debug)]
 pub(super) struct FetchJob {
     mailbox: Arc<Mailbox>,
@@ -47,7 +48,7 @@ impl FetchJob {
     }
 }
 
-/// Tells a session; it may have ended.
+/// Posts an event to a session, unless it has ended.
 pub(super) fn tell(mailbox: &Mailbox, event: Event) {
     let _ = mailbox.post(Input::Core(Box::new(event)));
 }
@@ -59,7 +60,7 @@ pub(super) fn commits_lost(database: &DatabaseName, conversation: ConversationId
 }
 
 impl Databases {
-    /// Reads entries of a conversation in order; the answer is posted.
+    /// Reads a conversation's entries in order, and posts the result to the session.
     pub fn fetch_entries(
         self: &Arc<Self>,
         mailbox: &Arc<Mailbox>,
@@ -182,7 +183,7 @@ impl Databases {
             entries,
         } = result.ok()?;
         tracing::trace!(after = ?job.after, entries = entries.len(), ?position, "fetched entries");
-        // What was stored between the two queries is there already.
+        // The page may include entries that were stored after the position was read.
         let newest = entries.last().map_or(Seq(0), |entry| entry.seq);
         Some(Event::Fetched {
             position: session::Position {
@@ -209,7 +210,7 @@ impl Databases {
         .await
     }
 
-    /// A page of history, newest first.
+    /// Returns a page of history, newest first.
     #[crate::boxed]
     pub async fn history(
         &self,

@@ -1,4 +1,4 @@
-//! The disk quotas for other clusters. Whatever stores their data reserves its space here first.
+//! The disk quotas for other clusters. Every write of their data reserves its space here first.
 
 use super::Databases;
 use crate::expiring::ExpiringCache;
@@ -114,7 +114,7 @@ impl RemoteStorage {
         report
     }
 
-    /// Counts and logs the answer of a cluster, if it is such a refusal. Returns whether it is.
+    /// Counts and logs a cluster's response if it is a quota refusal. Returns whether it is.
     pub fn note_refusal_by(&self, cluster: ClusterId, reason: &str) -> bool {
         let Some(observed) = reason.strip_prefix(causes::REMOTE_STORAGE_FULL.code) else {
             return false;

@@ -185,7 +185,7 @@ impl Databases {
         .await
     }
 
-    /// Returns cursors in the form in which they travel; `None` for one that no longer exists.
+    /// Returns cursors in their wire form; `None` for one that does not exist.
     #[crate::boxed]
     pub async fn cursor_positions(
         &self,

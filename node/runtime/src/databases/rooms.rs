@@ -1,4 +1,4 @@
-//! Rooms: what they are, who is in them, and which an account has to do with.
+//! Reads of rooms, their members, and the rooms of an account.
 
 use super::Databases;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use tim_core::placement;
 use tim_store::{Database, Listed, StandingQuery};
 use tokio::sync::SemaphorePermit;
 
-/// Lists of long rooms that are in memory at once: each takes some 10 MiB until it is on its way.
+/// The most member lists of large rooms in memory at once. Each takes about 10 MiB until it is sent.
 pub(super) const LONG_LISTS_AT_ONCE: usize = 8;
-/// Whose members are no more than this is no long one.
+/// Member lists of up to this many accounts do not count towards [`LONG_LISTS_AT_ONCE`].
 const SHORT_LIST_MEMBERS: u32 = 5_000;
 
 impl Databases {
-    /// Waits until the members of a room may be listed; there is a turn for large ones only. It ends when that is dropped.
+    /// Waits for a permit to list the members of a large room. A small room needs none.
     pub async fn turn_for(&self, members: u32) -> Option<SemaphorePermit<'_>> {
         if members <= SHORT_LIST_MEMBERS {
             return None;
@@ -23,7 +23,7 @@ impl Databases {
         self.long_lists.acquire().await.ok()
     }
 
-    /// Everybody in a room, for its home; nothing when the database does not answer.
+    /// Returns a room's members for its home, or `None` if the database fails.
     pub(super) async fn members_for_home(
         &self,
         database: &Database,
@@ -37,7 +37,7 @@ impl Databases {
         result.ok()
     }
 
-    /// Rooms by their ids; one answer each.
+    /// Returns the room of each ID, in order.
     #[crate::boxed]
     pub async fn rooms(&self, rooms: &[RoomId]) -> Result<Vec<Option<Arc<Room>>>, Report> {
         let conversations: Vec<ConversationId> = rooms.iter().map(placement::room_conversation).collect();
@@ -51,14 +51,14 @@ impl Databases {
         Ok(states.into_iter().map(|state| state.room).collect())
     }
 
-    /// A room that has not ended.
+    /// Returns a room unless it is cancelled.
     #[crate::boxed]
     pub async fn room(&self, room: &RoomId) -> Result<Option<Arc<Room>>, Report> {
         let found = self.rooms(std::slice::from_ref(room)).await?;
         Ok(found.into_iter().flatten().find(|room| !room.cancelled))
     }
 
-    /// The accounts that are one of `standings` to a room, in the order of their ids.
+    /// Returns the accounts that have one of `standings` in a room, sorted by ID.
     #[crate::boxed]
     pub async fn room_accounts(
         &self,
@@ -75,7 +75,7 @@ impl Databases {
         Ok(accounts)
     }
 
-    /// What accounts are to a room; one answer each.
+    /// Returns the standing of each account in a room.
     #[crate::boxed]
     pub async fn standings(&self, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<Standing>, Report> {
         let conversation = placement::room_conversation(room);
@@ -121,7 +121,7 @@ impl Databases {
             .collect())
     }
 
-    /// Returns what an account is to each of several rooms.
+    /// Returns an account's standing in each room.
     #[crate::boxed]
     pub async fn standings_in(
         &self,
@@ -134,14 +134,13 @@ impl Databases {
         self.standings_of(asked.collect()).await
     }
 
-    /// Whether an account takes part in a room.
     #[crate::boxed]
     pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Report> {
         let found = self.standings(room, std::slice::from_ref(account)).await?;
         Ok(found.iter().all(|standing| standing.is_member()))
     }
 
-    /// The rooms in an account's list, and what it is to each, in the order of their ids.
+    /// Returns the rooms in an account's list with its standing in each, sorted by ID.
     #[crate::boxed]
     pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
         let listed = self.listed(account).await?;

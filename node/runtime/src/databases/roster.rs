@@ -1,4 +1,4 @@
-//! Whom an account knows: its list of conversations, and what stands in each of them.
+//! An account's contacts: its conversation list, and the relations in each direct conversation.
 
 use super::Databases;
 use std::collections::HashSet;
@@ -8,7 +8,7 @@ use tim_core::id::{AccountId, ConversationId};
 use tim_core::placement;
 use tim_store::{AccountList, Listed, ListedConversation};
 
-/// An account that another one has, or had, something to do with.
+/// The other account of a direct conversation in an account's list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acquaintance {
     pub account: AccountId,
@@ -17,24 +17,24 @@ pub struct Acquaintance {
 }
 
 impl Acquaintance {
-    /// Whether the two are friends.
     pub fn is_friend(&self) -> bool {
         self.relations.are_friends()
     }
 
-    /// Whether this account has sent the asking one a friend request that is not answered yet.
+    /// Returns whether this account has a pending friend request to the list's owner.
     pub fn awaits_answer(&self) -> bool {
         self.relations.waits(self.own_side.other())
     }
 
-    /// Whether the asking account has blocked this one.
+    /// Returns whether the list's owner has blocked this account.
     pub fn is_blocked(&self) -> bool {
         self.relations.get(self.own_side) == Relation::Blocked
     }
 }
 
 impl Databases {
-    /// Everybody in an account's list, in the order of their ids. The list is a superset: the conversations decide.
+    /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is a
+    /// superset of the contacts: the relations in the conversations are authoritative.
     #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
         let listed = self.listed(account).await?;
@@ -90,13 +90,13 @@ impl Databases {
         Ok(blockers.map(|(account, _)| account.clone()).collect())
     }
 
-    /// The list of conversations of an account.
+    /// Returns the conversations in an account's list.
     #[crate::boxed]
     pub async fn listed(&self, account: &AccountId) -> Result<Vec<ListedConversation>, Report> {
         Ok(self.list_of(account).await?.conversations)
     }
 
-    /// Everything in the list of an account.
+    /// Returns an account's list with its device classes.
     pub(super) async fn list_of(&self, account: &AccountId) -> Result<AccountList, Report> {
         let lists = self
             .of_each(

@@ -1,28 +1,28 @@
-//! What an account reads next of a conversation.
+//! Reads the next entries of a conversation that are visible to an account.
 //!
-//! It may lie behind thousands of entries that the account is not shown: who leads a room is not told who joins, and messages
-//! were taken back. A session that was given all of them would ask once per handful, and its client would wait for the end of its
-//! offline messages. So they are read and passed over here, in steps that grow.
+//! They may follow thousands of invisible ones, such as joins, which a room's managers are not notified of, and revoked
+//! messages. A session would fetch those a few at a time while its client waits for the end of its offline messages. So
+//! they are skipped here, in pages of growing size.
 
 use crate::session::Envelope;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_store::{Database, EntriesAfter, Position, StandingQuery, StoreError};
 
-/// A shorter way to the head is read entry by entry: that costs no more than to ask which of them are news to others
-/// only.
+/// Up to this many entries before the head are all read. That costs no more than a query for the invisible runs among
+/// them.
 const READ_ALL_MAX: u64 = 64;
-/// Bodies in one page, in bytes.
+/// The total size of the bodies in one page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// Entries in one page.
 const PAGE_ENTRIES_MAX: u32 = 500;
-/// Pages in one reading: some 5,000 entries. Others wait for the database as well.
+/// Pages in one read, about 5,000 entries. The limit lets other requests use the database.
 const PAGES_MAX: usize = 16;
-/// So many entries before the first one that is shown are handed out all the same. One of the account's own may be among them that
-/// was taken back before its sender was answered, and its session has to know that.
+/// This many invisible entries before the first visible one are returned anyway. They may include a message of the
+/// account that was revoked before it was acknowledged, which its session must learn.
 const UNSHOWN_KEPT: usize = 64;
 
-/// Who reads which conversation, and where it stands.
+/// An account's position in a conversation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) conversation: &'a ConversationId,
@@ -31,12 +31,12 @@ pub(super) struct Reader<'a> {
     pub(super) position: &'a Position,
 }
 
-/// What was read.
+/// The result of a read.
 #[derive(Debug)]
 pub(super) struct Next {
-    /// Up to here there is nothing that the account is shown.
+    /// No entry up to this one is visible to the account.
     pub(super) nothing_until: Seq,
-    /// What follows, in order. There is none only where nothing was found.
+    /// The entries after `nothing_until`, in order. Empty only if none was found.
     pub(super) entries: Vec<Entry>,
 }
 
@@ -52,8 +52,8 @@ impl Reader<'_> {
         (count > 0 && !self.needs_quiet_runs(from)).then_some((shown.after, count.min(limit.into())))
     }
 
-    /// The next entries behind `from`, of which at most `limit` are shown to the account. `prefetched` is a prefix of
-    /// [`Self::first_page`], and saves a query unless it is empty.
+    /// Returns the next entries after `from`, of which at most `limit` are visible to the account. `prefetched` is a
+    /// prefix of [`Self::first_page`], and saves a query unless it is empty.
     pub(super) async fn read(
         &self,
         database: &Database,
@@ -79,7 +79,7 @@ impl Reader<'_> {
             None => self.position.head > shown.after,
         };
         if is_gap {
-            // What is missing at the beginning has gone because it was too old; anything else would be a loss.
+            // Only retention may explain a gap at the start. Skipping any other gap would lose messages.
             let trimmed = database.trimmed_up_to(self.epoch, self.conversation).await?;
             let nothing_until = shown.after.max(trimmed.min(shown.until));
             next.entries.retain(|entry| entry.seq > nothing_until);
@@ -92,7 +92,7 @@ impl Reader<'_> {
         Ok(next)
     }
 
-    /// Reads on while the account is shown nothing of what was read.
+    /// Reads more pages while none of the entries is visible to the account.
     async fn read_on(
         &self,
         database: &Database,
@@ -106,7 +106,7 @@ impl Reader<'_> {
                 break;
             };
             let shown = self.shown_behind(last, quiet);
-            // What can be left out without reading it is left out by the next reading.
+            // A run that can be skipped unread is left to the next read.
             if shown.after > last || last >= shown.until.min(self.position.head) {
                 break;
             }
@@ -124,8 +124,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Takes the content of applications that have been answered: who leads the room would be asked to let somebody in who is there,
-    /// once on each class of devices.
+    /// Erases join requests that have been decided. Otherwise each device class of a manager would be prompted to admit
+    /// an existing member.
     async fn erase_answered(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
         let is_application =
             |entry: &&mut Entry| entry.kind == EntryKind::RoomApplied && entry.shown_to(self.account);
@@ -144,7 +144,7 @@ impl Reader<'_> {
         let standings = database.standings(&queries).await?;
         for (entry, found) in applications.into_iter().zip(standings) {
             let waits = |row: Option<RoomMember>| row.is_some_and(|row| row.standing == Standing::APPLIED);
-            // Where nothing can be said it is told all the same.
+            // If the standing is unknown, the request is delivered.
             if !found.map_or(true, waits) {
                 *entry = entry.erased();
             }
@@ -183,7 +183,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The last of the entries, if the account is shown none of them and none is missing.
+    /// Returns the last entry's position if all entries are invisible to the account and there is no gap.
     fn last_unshown(&self, next: &Next) -> Option<Seq> {
         let last = next.entries.last()?.seq;
         let is_whole = last.0 == next.nothing_until.0 + next.entries.len() as u64;
@@ -258,7 +258,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// What of a room can be left out without reading it.
+    /// Returns the runs of a room's entries that can be skipped unread.
     async fn quiet_runs(&self, database: &Database, from: Seq) -> Result<QuietRuns, StoreError> {
         if !self.needs_quiet_runs(from) {
             return Ok(QuietRuns::default());

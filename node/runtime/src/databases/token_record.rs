@@ -38,7 +38,7 @@ pub struct Holder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceDigest([u8; 32]);
 
-/// Returns the device ID that a login gives.
+/// Returns the device ID in a login request.
 pub fn named_device(auth: &TimAuth) -> Option<&str> {
     let extend = auth.extend.as_ref()?;
     extend.get(tim_wire::extension::login::DEVICE).map(String::as_str)

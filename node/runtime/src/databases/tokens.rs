@@ -1,4 +1,4 @@
-//! Login tokens, cluster-wide: made on one node, taken on any other, once.
+//! Login tokens. Any node can redeem a token that another has issued, once.
 
 use super::Databases;
 use super::token_record::TokenRecord;
@@ -25,14 +25,14 @@ impl Databases {
         .await
     }
 
-    /// Whose a token is that can be taken; it stays as it is.
+    /// Returns the record of an unused token that has not expired, without redeeming it.
     #[crate::boxed]
     pub async fn find_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
             database.find_token(epoch, &bytes, crate::clock::wall_ms()).await
         });
-        // One that this version cannot read is nobody's: it lives for a moment, and the client asks for another.
+        // An undecodable record counts as missing. Tokens are short-lived, and the client requests another.
         Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
     }
 
@@ -65,7 +65,7 @@ impl Databases {
         .await
     }
 
-    /// Takes a token; whether this login is the first with it, and in time.
+    /// Redeems a token. Returns `false` if it has been used or has expired.
     #[crate::boxed]
     pub async fn take_token(&self, token: LoginToken) -> Result<bool, Report> {
         let bytes = token.number().to_be_bytes();
@@ -75,8 +75,7 @@ impl Databases {
         .await
     }
 
-    /// Removes tokens and blocks of a database that have expired. It makes no difference to anybody, so a failure is
-    /// passed over.
+    /// Deletes a database's expired tokens and blocks. They have no effect, so a failure is only logged.
     #[crate::boxed]
     pub async fn sweep_expired(&self, name: &DatabaseName) {
         if self.trouble_at(name).is_some() {

@@ -1,4 +1,4 @@
-//! What is wrong with which database, from what operations at it have met.
+//! The health of each database, derived from the outcomes of operations and probes.
 
 use crate::board::{Board, Effect, Place};
 use parking_lot::{Mutex, RwLock};
@@ -10,36 +10,37 @@ use tim_core::id::DatabaseName;
 use tim_core::time::Moment;
 use tim_store::StoreError;
 
-/// While a disk is full one message in this time is let through: only a write can tell that there is room again.
+/// While a disk is full, one message per interval is let through, because only a write can show that space is available
+/// again.
 const PROBE_INTERVAL_MS: u64 = 1_000;
 
-/// A database that is slow, or loses connections, for less keeps messages waiting in their homes, which try again, and
-/// refuses none.
+/// How long a database may be slow or lose connections before messages are refused. Until then they wait in their
+/// homes, which retry.
 const REFUSE_AFTER_MS: u64 = 5_000;
 
 /// Errors that the probe cannot reproduce count as resolved when none has occurred for this long.
 const QUIET_MS: u64 = 15_000;
 
-/// What is known of a trouble.
+/// The kind of a database's failure, which decides what is refused and what clears it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// The server refuses connections, or what it holds cannot be used: it stays so until something is done.
+    /// The server refuses connections, or its content is unusable. This needs action.
     Certain,
-    /// One operation met it; the next one may succeed.
+    /// One operation failed. The next may succeed.
     MayPass,
-    /// Reads go on, only a write can show that it is over.
+    /// Writes fail. Reads continue, and only a successful write clears it.
     OnlyWrites,
-    /// The probe's write failed. Reads go on, and only a probe can show that it is over.
+    /// The probe's write failed. Reads continue, and only a successful probe clears it.
     Unwritable,
     /// Statements fail although the probe may pass. Refuses nothing, because the cause may be a single row.
     Rejected,
 }
 
 impl Evidence {
-    /// What an error shows about its database, if anything.
+    /// Classifies an error. Returns `None` if it does not concern the database's health.
     pub(super) fn of(error: &StoreError) -> Option<Self> {
         match error {
-            // Other writers, or one row: the database itself is well.
+            // These concern other writers or a single row.
             StoreError::Contention { .. }
             | StoreError::DamagedRow { .. }
             | StoreError::RowTooNew { .. }
@@ -51,7 +52,7 @@ impl Evidence {
             StoreError::CommitStalled { .. } => Some(Self::Unwritable),
             StoreError::DiskFull { .. } => Some(Self::OnlyWrites),
             StoreError::Unreachable { reason, .. } if reason.is_refusal() => Some(Self::Certain),
-            // One connection of many may be broken, or waited for too long.
+            // Only one connection may be broken or have timed out.
             StoreError::Unreachable { .. } | StoreError::Timeout { .. } => Some(Self::MayPass),
             _ => Some(Self::Certain),
         }
@@ -78,19 +79,19 @@ pub(super) struct Answers {
 #[derive(Debug)]
 struct Trouble {
     report: Report,
-    /// Nothing has succeeded since.
+    /// The start of the failure.
     since: Moment,
     evidence: Evidence,
-    /// When it was last seen, or a write was last let through.
+    /// When the failure was last seen, or a write was last let through.
     last_probe: Moment,
 }
 
-/// Troubles by database.
+/// The current failure of each database.
 #[derive(Debug)]
 pub(super) struct Troubles {
     board: Arc<Board>,
     troubles: Mutex<HashMap<DatabaseName, Trouble>>,
-    /// How many there are, so that nobody takes the lock while all is well.
+    /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
     /// Reads and writes that succeeded, by database.
     answers: RwLock<HashMap<DatabaseName, [AtomicU64; 2]>>,
@@ -106,12 +107,12 @@ impl Troubles {
         }
     }
 
-    /// Whether all databases are well.
+    /// Returns whether all databases are healthy.
     pub(super) fn is_quiet(&self) -> bool {
         self.count.load(Ordering::Relaxed) == 0
     }
 
-    /// An operation failed.
+    /// Records a failed operation.
     pub(super) fn failed(&self, database: &DatabaseName, error: &StoreError, wrote: bool, now: Moment) {
         let evidence = match (Evidence::of(error), error) {
             (Some(evidence), _) => evidence,
@@ -125,12 +126,12 @@ impl Troubles {
         let mut troubles = self.troubles.lock();
         let known = troubles.get(database);
         let is_known_better = known.is_some_and(|known| match (known.evidence, evidence) {
-            // A failed read says nothing new about whether messages can be stored.
+            // A failed read does not show whether messages can be stored.
             (Evidence::Rejected, Evidence::Rejected) => !wrote,
             (Evidence::Unwritable, _) | (Evidence::Certain, Evidence::MayPass) | (_, Evidence::Rejected) => {
                 true
             }
-            // That a server refuses connections also shows as operations that time out.
+            // A server that refuses connections also makes operations time out.
             _ => *error.cause() == causes::TIMEOUT && *known.report.cause() == causes::UNREACHABLE,
         });
         if !is_known_better {
@@ -138,7 +139,7 @@ impl Troubles {
         }
     }
 
-    /// A probe has ended. `before` is [`Self::answers`] at its start.
+    /// Records the result of a probe. `before` is [`Self::answers`] at its start.
     pub(super) fn probed(
         &self,
         database: &DatabaseName,
@@ -173,7 +174,7 @@ impl Troubles {
         }
     }
 
-    /// A database is in trouble, as somebody found out who looked for it.
+    /// Records a failure that the connection manager has found.
     pub(super) fn told(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
         self.raise(
             &mut self.troubles.lock(),
@@ -184,7 +185,7 @@ impl Troubles {
         );
     }
 
-    /// Takes the locked map, so that the board says what is known here.
+    /// Records a failure. It takes the locked map, so that the health registry stays consistent with it.
     fn raise(
         &self,
         troubles: &mut HashMap<DatabaseName, Trouble>,
@@ -217,7 +218,7 @@ impl Troubles {
             .raise(Place::Database(database.as_str().to_owned()), effect, report);
     }
 
-    /// An operation succeeded.
+    /// Records a successful operation.
     pub(super) fn answered(&self, database: &DatabaseName, wrote: bool) {
         self.count_answer(database, wrote);
         self.clear_if(database, |trouble| match trouble.evidence {
@@ -258,7 +259,7 @@ impl Troubles {
         counts[usize::from(wrote)].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many operations have succeeded so far: while it grows a database is not silent.
+    /// Returns how many operations have succeeded. While the counts grow, the database is responding.
     pub(super) fn answers(&self, database: &DatabaseName) -> Answers {
         let answers = self.answers.read();
         answers
@@ -269,7 +270,7 @@ impl Troubles {
             })
     }
 
-    /// What is wrong with a database.
+    /// Returns the current error of a database, if any.
     pub(super) fn at(&self, database: &DatabaseName) -> Option<Report> {
         self.troubles
             .lock()
@@ -277,7 +278,8 @@ impl Troubles {
             .map(|trouble| trouble.report.clone())
     }
 
-    /// Why a write is better not tried, except now and then.
+    /// Returns the error with which a write should fail at once. On a full disk, one write per [`PROBE_INTERVAL_MS`]
+    /// passes.
     pub(super) fn refuses_writes(&self, database: &DatabaseName, now: Moment) -> Option<Report> {
         let mut troubles = self.troubles.lock();
         let trouble = troubles.get_mut(database)?;
@@ -294,7 +296,7 @@ impl Troubles {
         refuses.then(|| trouble.report.clone())
     }
 
-    /// Whether a read is better not tried: whoever looks after the database finds out when it answers again.
+    /// Returns whether a read should fail at once. The probe detects the database's recovery.
     pub(super) fn refuses_reads(&self, database: &DatabaseName, now: Moment) -> bool {
         if self.is_quiet() {
             return false;
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_over_only_when_a_write_succeeds() {
+    fn disk_full_error_is_cleared_only_by_a_write() {
         let board = Arc::new(Board::default());
         let troubles = Troubles::new(board.clone());
         let full = StoreError::DiskFull {
@@ -415,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hiccup_makes_the_node_unready_but_refuses_nothing_until_it_lasts() {
+    fn timeout_costs_readiness_and_refuses_requests_only_if_it_lasts() {
         let board = Arc::new(Board::default());
         let troubles = Troubles::new(board.clone());
         let silent = StoreError::Timeout {
@@ -447,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_refuses_connections_refuses_at_once_whatever_operations_meet() {
+    fn refused_connections_fail_writes_at_once_despite_later_timeouts() {
         let troubles = Troubles::new(Arc::default());
         let refused = Report::new(&causes::UNREACHABLE, "database d0 (db1:5432) refuses connections");
         troubles.told(&database(), refused.clone(), Evidence::Certain);

@@ -1,6 +1,8 @@
-//! Which messages sessions miss: lists, then where each listed conversation stands. Many sessions per query.
+//! Finds the undelivered messages of sessions: reads their accounts' lists, then the position in each listed
+//! conversation. Many sessions share each query.
 //!
-//! A database that is away costs only what it holds: the others' answers are told, and the session asks again.
+//! An unreachable database affects only its own conversations. The results of the others are posted, and the session
+//! retries.
 
 use super::Databases;
 use super::reads::tell;
@@ -17,12 +19,13 @@ use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, St
 
 /// Searches that run at once per database.
 pub(super) const UNDELIVERED_WORKERS: usize = 2;
-/// Wait for more logins before lists are read.
+/// How long logins are batched before their lists are read.
 const GATHER: Duration = Duration::from_millis(2);
-/// The same for sessions that only look once more, as each does after a lost push or a change of view: of 15,000 that are idle
-/// each would be a query of its own otherwise.
+/// [`GATHER`] for rechecks, which every session makes after a lost push or a view change. Without it, 15,000 idle
+/// sessions would each send their own query.
 const GATHER_CHECKS: Duration = Duration::from_millis(200);
-/// A database that says nothing for so long is left out: clients wait for the end of their offline messages.
+/// A database that does not respond within this time is skipped, because clients wait for the end of their offline
+/// messages.
 const POSITIONS_LIMIT: Duration = Duration::from_secs(3);
 /// Most conversations in one statement, so that it ends well within that limit.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 4_096;
@@ -31,7 +34,7 @@ const SEARCHES_AT_ONCE: usize = 64;
 /// Most rows of several accounts' lists in one statement. A single list is always read whole.
 const LIST_ROWS_MAX: usize = 16_384;
 
-/// A session that looks for undelivered messages.
+/// A session's queued search for undelivered messages.
 #[derive(Debug)]
 pub(super) struct UndeliveredJob {
     mailbox: Arc<Mailbox>,
@@ -51,10 +54,10 @@ impl UndeliveredJob {
     }
 }
 
-/// What is known of one session's search.
+/// The state of one session's search.
 struct Search {
     job: UndeliveredJob,
-    /// Its class of devices has never logged in.
+    /// The device class has never logged in.
     is_new: bool,
     positions: Vec<Position>,
     complete: bool,
@@ -78,17 +81,17 @@ impl Search {
     }
 }
 
-/// What became of one conversation of a search.
+/// The result for one conversation of a search.
 struct Stand {
-    /// Of which search.
+    /// The index of the search.
     search: usize,
     position: Option<Position>,
-    /// It was read, and its class has a cursor there if it needs one.
+    /// The position was read, and the class has a cursor if it needs one.
     done: bool,
 }
 
 impl Databases {
-    /// Looks for messages that an account's class of devices has not confirmed; the answer is posted.
+    /// Searches for messages that an account's device class has not confirmed, and posts the result to the session.
     pub fn fetch_undelivered(
         self: &Arc<Self>,
         mailbox: &Arc<Mailbox>,
@@ -153,7 +156,7 @@ impl Databases {
         lists: Vec<Admitted<AccountList>>,
     ) {
         let mut searches = Vec::with_capacity(jobs.len());
-        // One query per database that holds any of the conversations, whoever they are of.
+        // One query per database, shared by all searches.
         let mut queries: HashMap<DatabaseName, Vec<(usize, PositionQuery)>> = HashMap::new();
         for (job, list) in jobs.into_iter().zip(lists) {
             let Ok(list) = list else {
@@ -162,7 +165,7 @@ impl Databases {
                 continue;
             };
             let listed = list.conversations.iter().map(|listed| listed.conversation);
-            // Everybody has one with the system, so no list needs to name it.
+            // Every account has a system conversation, so it is not listed.
             for conversation in listed.chain([placement::system_conversation(&job.account)]) {
                 let (database, epoch) = self.place(&conversation.0);
                 let query = PositionQuery {
@@ -186,7 +189,7 @@ impl Databases {
         for stand in stands.into_iter().flatten() {
             let search = &mut searches[stand.search];
             search.complete &= stand.done;
-            // One that never had an entry costs the session nothing: its first one is found like any other.
+            // An empty conversation is omitted. The session finds its first entry like any other.
             let all = search.job.all;
             let is_wanted =
                 |position: &Position| (all && position.head > Seq(0)) || position.cursor < position.head;
@@ -228,7 +231,7 @@ impl Databases {
         true
     }
 
-    /// Where conversations of one database stand for those who search.
+    /// Reads the positions of the searches in one database's conversations, and creates the cursors of new classes.
     async fn stands(
         &self,
         name: DatabaseName,
@@ -260,7 +263,7 @@ impl Databases {
                 continue;
             };
             let mut cursor = position.cursor(&job.account, job.class);
-            // Where nothing was ever said nobody has confirmed anything.
+            // An empty conversation needs no cursor.
             if *is_new && position.head > Seq(0) && !position.has_cursor(job.class) {
                 cursor = position.newcomers_cursor(&job.account, job.class);
                 let begins = CursorAdvance {
@@ -318,14 +321,14 @@ impl Databases {
             return None;
         }
         let database = self.store.database(name).ok()?;
-        // That it is silent is told by who looks after it.
+        // The timeout is not recorded here. The probe reports an unresponsive database.
         let result = tokio::time::timeout(POSITIONS_LIMIT, read(database));
         let result = result.await.ok()?;
         self.note(name, &result, false);
         result.ok()
     }
 
-    /// Lists the classes that have logged in for the first time, now that they have their cursors.
+    /// Adds new classes to their accounts' lists, once all their cursors exist.
     async fn list_newcomers(&self, name: &DatabaseName, searches: &mut [Search]) {
         let newcomers = searches
             .iter_mut()

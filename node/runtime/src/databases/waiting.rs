@@ -1,4 +1,4 @@
-//! What an account's class of devices has not confirmed, for whoever asks without a session: an administrator's program.
+//! Reads and confirms the undelivered messages of a device class without a session, for the admin API.
 
 use super::Databases;
 use super::shown::Reader;
@@ -9,7 +9,7 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
 use tim_store::{CursorAdvance, Position, PositionQuery};
 
-/// What waits in one conversation, oldest first, and some of what the account is not shown before and among it.
+/// The undelivered entries of one conversation, oldest first. They may include some that are invisible to the account.
 #[derive(Debug)]
 pub struct Waiting {
     pub conversation: ConversationId,
@@ -19,7 +19,7 @@ pub struct Waiting {
 }
 
 impl Databases {
-    /// What waits, of each conversation at most so many entries that the account is shown.
+    /// Returns the undelivered entries, with at most `limit` visible ones per conversation.
     #[crate::boxed]
     pub async fn waiting(
         &self,
@@ -31,7 +31,7 @@ impl Databases {
         let is_new = !list.classes.contains(&class);
         let listed = list.conversations.into_iter();
         let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();
-        // Everybody has one with the system, so no list needs to name it.
+        // Every account has a system conversation, so it is not listed.
         conversations.push(placement::system_conversation(account));
         let positions = self
             .of_each(
@@ -95,7 +95,7 @@ impl Databases {
         Ok(next.entries)
     }
 
-    /// Moves a cursor, if it is still where it was seen.
+    /// Advances a cursor if it is still at `from`.
     #[crate::boxed]
     pub async fn confirm(
         &self,

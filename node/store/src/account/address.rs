@@ -1,4 +1,5 @@
-//! Tells the accounts of addresses from local accounts that took such a name before the cluster joined a network.
+//! Distinguishes the accounts of addresses from local accounts that took such a name before the cluster joined a
+//! network.
 
 use tim_federation::Address;
 
@@ -21,9 +22,6 @@ type Position = (i32, RowKey);
 
 impl Database {
     /// Returns whether a local account's ID is an address. It reads every account, a page at a time.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn has_address_like_account(&self) -> Result<bool, StoreError> {
         let mut after = (-1, RowKey::default());
         loop {

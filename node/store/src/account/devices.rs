@@ -27,14 +27,13 @@ use crate::transaction::{Transaction, summary};
 /// Changes a list, given the classes that have cursors. It may run more than once.
 pub type DeviceChange<'a, T> = &'a (dyn Fn(&mut DeviceList, &BTreeSet<DeviceClass>) -> T + Send + Sync);
 
-/// What a device's credential is checked against.
+/// The state against which a device's credential is checked.
 #[derive(Debug, Clone)]
 pub struct DeviceAccess {
     /// The account's security stamp.
     pub stamp: SecurityStamp,
     /// The account's replicated version.
     pub version: AccessVersion,
-    /// Its devices and their credentials.
     pub devices: DeviceList,
 }
 
@@ -55,9 +54,6 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 
 impl Database {
     /// Returns the named devices of each account.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn device_lists(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -95,9 +91,6 @@ impl Database {
     }
 
     /// Changes an account's named devices atomically. Returns `None` if the account does not exist.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn change_devices<T: Send>(
         &self,
         epoch: Epoch,
@@ -130,9 +123,6 @@ impl Database {
     }
 
     /// Returns what an account's credentials are checked against, or `None` if the account does not exist.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn device_access(
         &self,
         epoch: Epoch,

@@ -20,7 +20,6 @@ use crate::transaction::{Transaction, summary};
 /// A summary of an account's record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccountDigest {
-    /// The account's slot.
     pub slot: Slot,
     /// The key of its row, which is the same in every data centre.
     pub key: [u8; 16],

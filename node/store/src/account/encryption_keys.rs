@@ -26,7 +26,6 @@ const PENDING_MAX: u32 = 1_000;
 pub enum PutKeys {
     /// The requested keys are durable.
     Stored {
-        /// Their version.
         version: KeysVersion,
         /// Whether the account's encrypted conversations still need new key epochs.
         rekey_pending: bool,
@@ -53,9 +52,6 @@ fn place<'a>(column: &'static str, keys: &'a [&'a RowKey]) -> Place<'a> {
 
 impl Database {
     /// Returns an account's keys.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn account_keys(
         &self,
         epoch: Epoch,
@@ -72,9 +68,6 @@ impl Database {
     }
 
     /// Returns the key record of each account in one query, without reading the vaults.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn key_records(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -104,10 +97,7 @@ impl Database {
         .await
     }
 
-    /// Replaces an account's keys if they still match the update's token.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Replaces an account's keys if they still match the update's token. Safe to repeat.
     pub async fn put_account_keys(
         &self,
         epoch: Epoch,
@@ -125,10 +115,7 @@ impl Database {
     }
 
     /// Stores a foreign address's key record without a vault. Only [`Self::key_records`] returns it. It never replaces
-    /// keys with a vault.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// keys with a vault. Safe to repeat.
     pub async fn cache_key_record(
         &self,
         epoch: Epoch,
@@ -161,9 +148,6 @@ impl Database {
     }
 
     /// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn pending_rekeys(&self) -> Result<Vec<(AccountId, KeyGeneration)>, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
@@ -189,9 +173,7 @@ impl Database {
     }
 
     /// Records that an account's conversations have new key epochs, unless its keys have another generation by now.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn finish_rekey(
         &self,
         epoch: Epoch,

@@ -58,9 +58,6 @@ pub(super) fn sent_of(tombstone: Option<&Tombstone>) -> SentMessages {
 
 impl Database {
     /// Returns an account's record, or `None` if it has never existed here.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn account_record(
         &self,
         epoch: Epoch,
@@ -78,9 +75,6 @@ impl Database {
 
     /// Returns the record in each row, or `None` if there is nothing to replicate. A row that is damaged, or that its fence
     /// refuses, fails by itself. If the vaults are large, the result covers only the first rows.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn account_records(
         &self,
         rows: &[(Slot, [u8; 16], Epoch)],
@@ -123,10 +117,7 @@ impl Database {
     }
 
     /// Merges a record from the data centre `from`. A change is owed to the other data centres, and anything that `from` lacks
-    /// is owed to it. A deletion begins here as it does for [`Self::begin_deletion`].
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. It can be repeated.
+    /// is owed to it. A deletion begins here as it does for [`Self::begin_deletion`]. Safe to repeat.
     pub async fn merge_account(
         &self,
         epoch: Epoch,
@@ -146,10 +137,7 @@ impl Database {
         .await
     }
 
-    /// Returns, for each account that is deleted, what becomes of the messages it has sent.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the policy for the sent messages of each account that is deleted.
     pub async fn deleted_accounts(
         &self,
         accounts: &[(AccountId, Epoch)],

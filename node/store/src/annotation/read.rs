@@ -28,7 +28,6 @@ const MESSAGES_MIN: usize = 2;
 /// The edits of a message and the reactions to it. The default describes a message without any.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Annotated {
-    /// The index.
     pub annotations: Annotations,
     /// The entry with the current content, if the message was edited.
     pub edit: Option<Entry>,
@@ -58,9 +57,6 @@ impl Message {
 impl Database {
     /// Returns the annotations of messages, in order. Once `max_bytes` are exceeded, the remaining results are `None`; the
     /// first two never are.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn annotations(
         &self,
         messages: &[((ConversationId, Seq), Epoch)],

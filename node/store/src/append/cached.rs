@@ -40,7 +40,7 @@ static MOVE_HEADS: ConditionalUpdate = ConditionalUpdate {
         AND t.relations = k.relations",
 };
 
-/// What identifies a message that is sent again: its client key or, without one, its message key.
+/// The keys that identify a resent message: its client key or, without one, its message key.
 const MESSAGE_KEYS: [Column; 4] = [
     INDEX,
     parameter("conversation", Kind::Key),
@@ -114,7 +114,7 @@ fn is_ordinary(submission: &Submission) -> bool {
 }
 
 impl Database {
-    /// Never rejects: only the database can tell that a message is not a retry of a stored one.
+    /// Never rejects, because only the database can show that a message is not a retry of a stored one.
     fn decide_on_cache(&self, index: usize, one: &Prepared<'_>, now: AppendTime) -> Option<Tentative> {
         let before = self.state_cache()?.take(&one.batch.conversation)?;
         if !one

@@ -10,12 +10,11 @@ use crate::store::Database;
 const NO_VERSION: Version = Version(u64::MAX);
 
 impl Database {
-    /// Refuses every submission of batches that failed with [`StoreError::DiskFull`], except those that an earlier attempt has stored.
+    /// Refuses every submission of batches that failed with [`StoreError::DiskFull`], except those that an earlier
+    /// attempt has stored. It stores nothing.
     ///
-    /// The version cannot be raised, so an earlier attempt that is still under way on another node may commit once there is space.
-    ///
-    /// # Errors
-    /// Any of the database. Nothing was stored.
+    /// The version cannot be raised, so an earlier attempt that is still under way on another node may commit once
+    /// there is space.
     pub async fn refuse_for_full_disk(
         &self,
         batches: &[ConversationBatch],

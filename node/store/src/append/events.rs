@@ -39,7 +39,7 @@ pub(super) struct EventWrites {
     twins: Vec<Twin>,
 }
 
-/// What was decided for one conversation.
+/// The decision for one conversation.
 pub(super) struct Decided<'a> {
     pub(super) state: &'a ConversationState,
     pub(super) verdicts: &'a [Verdict],

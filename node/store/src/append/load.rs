@@ -1,4 +1,4 @@
-//! What a group commit reads, under the locks it takes.
+//! The reads and locks of a group commit.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -39,7 +39,7 @@ const CURSOR_COLUMNS: Projection<4> = Projection([
     Selected::Big("m.position"),
 ]);
 
-/// Values of conversations by their place in the call.
+/// Values by the index of their conversation in the call.
 type ByPlace<T> = HashMap<usize, T>;
 
 /// Returns the values of one conversation.
@@ -63,24 +63,24 @@ impl Target {
     }
 }
 
-/// What every group commit reads.
+/// The rows that every group commit reads.
 #[derive(Default)]
 pub(super) struct Loaded {
-    /// By place, the fence's answer.
+    /// Whether the fence admits each conversation.
     pub(super) admitted: Vec<Admitted<()>>,
     /// The conversations that have a row.
     pub(super) states: ByPlace<ConversationState>,
-    /// The stored entries that submissions might be.
+    /// The stored entries that submissions may duplicate.
     pub(super) known: ByPlace<Vec<KnownEntry>>,
     /// The cursors of the accounts that submissions name.
     pub(super) cursors: ByPlace<Vec<MemberCursor>>,
-    /// The conversations whose row says that they are replicated.
+    /// The conversations that are flagged as replicated.
     pub(super) replicated: HashSet<usize>,
     /// The versions of their replicas.
     pub(super) replica_versions: ByPlace<i64>,
-    /// The conversations whose row says that their events are signed.
+    /// The conversations that are flagged as signed.
     pub(super) signed: HashSet<usize>,
-    /// The conversations whose row says that they are encrypted.
+    /// The conversations that are flagged as encrypted.
     encrypted: Vec<usize>,
     /// The stored events that submissions look up.
     pub(super) events: ByPlace<Vec<KnownEvent>>,
@@ -109,7 +109,7 @@ impl Loaded {
 }
 
 impl Transaction {
-    /// Takes the fences, locks the rows of conversations in key order, and reads what nearly every decision needs.
+    /// Takes the fences, locks the conversation rows in key order, and reads the rows that nearly every decision needs.
     pub(super) async fn load(
         &mut self,
         prepared: &[Prepared<'_>],
@@ -213,7 +213,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Decodes conversation rows. Returns the places of the rooms among them.
+    /// Decodes conversation rows. Returns the indexes of the rooms among them.
     fn read_states(&self, rows: &[QueryResult], loaded: &mut Loaded) -> Result<Vec<usize>, DbErr> {
         let rows = STATE_COLUMNS.read(self.engine(), rows)?;
         loaded.states.reserve(rows.len());
@@ -290,7 +290,8 @@ impl Transaction {
         Ok(members)
     }
 
-    /// Looks for the stored entries that submissions might be: by the client's own id, or by message key where it gave none.
+    /// Returns the queries for stored duplicates of the submissions: by message key, and by client key for those that
+    /// have one.
     fn known_queries(
         &self,
         prepared: &[Prepared<'_>],
@@ -316,7 +317,7 @@ impl Transaction {
         )
     }
 
-    /// Leaves the slot out, so that only the index of that column serves (see [`crate::schema::MESSAGE`]).
+    /// Omits the slot, so that the planner can use only the index on `column` (see [`crate::schema::MESSAGE`]).
     pub(super) fn entries_by(&self, column: &'static str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
         let columns = [
@@ -390,7 +391,7 @@ impl Transaction {
         Ok(targets)
     }
 
-    /// Reads entries with their annotations, by the place of their conversation and their `seq`.
+    /// Reads entries with their annotations, by the index of their conversation and their `seq`.
     pub(super) async fn targets_at(
         &self,
         prepared: &[Prepared<'_>],
@@ -445,7 +446,8 @@ impl Transaction {
         })
     }
 
-    /// Looks for the cursors of the accounts that submissions name; not in rooms, which may have any number of them.
+    /// Returns the query for the cursors in direct conversations. Rooms are skipped, because they may have any number
+    /// of cursors.
     fn cursor_query(&self, prepared: &[Prepared<'_>], is_read: &dyn Fn(usize) -> bool) -> Option<Query> {
         let is_of_room = |one: &Prepared<'_>| {
             let mut operations = one.batch.submissions.iter().map(|one| &one.operation);
@@ -488,7 +490,7 @@ impl Transaction {
         Ok(cursors)
     }
 
-    /// Accounts stand in the rows as keys; who they are is known from the submissions.
+    /// Maps row keys to the accounts that the submissions name. Rows hold only the keys.
     fn names_in<'a>(&self, one: &Prepared<'a>) -> Vec<(RowKey, &'a AccountId)> {
         let mut names = Vec::new();
         for submission in &one.batch.submissions {
@@ -502,7 +504,7 @@ impl Transaction {
     }
 }
 
-/// Key rows of [`BY_CONVERSATION`], in the given order.
+/// Returns key rows of [`BY_CONVERSATION`], in the given order.
 fn conversation_keys(prepared: &[Prepared<'_>], places: impl IntoIterator<Item = usize>) -> KeyRows {
     let mut keys = KeyRows::new();
     for place in places {

@@ -33,7 +33,7 @@ const BY_KEY: [KeyColumn; 4] = [
     KeyColumn::Bytes("wanted"),
 ];
 
-/// What each further head of a conversation adds to the rows of its events.
+/// The bytes that each further head of a conversation adds to the rows of its events.
 const HEAD_BYTES: i64 = 32;
 
 /// The signed rows of all conversations of a batch.
@@ -109,7 +109,7 @@ fn targets(submission: &Submission, known: &[KnownEvent]) -> Vec<MessageKey> {
 }
 
 impl Transaction {
-    /// Reads what admission needs of the stored conversations between addresses, by their place in the batch.
+    /// Reads the state that admission needs of the stored conversations between addresses, by their index in the batch.
     pub(super) async fn logged(
         &self,
         prepared: &[Prepared<'_>],
@@ -214,7 +214,7 @@ impl Transaction {
         })
     }
 
-    /// Selects `k.place` and `columns` by key rows of the place and the table's primary key.
+    /// Selects `k.place` and `columns` by key rows of the index and the table's primary key.
     fn signed_query(&self, table: &'static Table, columns: &str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
         Query::over(keys, summary("SELECT", table.name), || {

@@ -1,4 +1,4 @@
-//! What a group commit writes.
+//! The writes of a group commit.
 
 use tim_core::conversation::{ConversationState, Entry, EntryKind, RoomMember, Verdict};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
@@ -19,7 +19,7 @@ use crate::statement::{Cell, Manner, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
-/// Rows of all conversations of a batch, by the statement they go into.
+/// The rows of all conversations of a batch, grouped by statement.
 #[derive(Default)]
 pub(super) struct Writes {
     first: Vec<Row>,
@@ -34,7 +34,7 @@ pub(super) struct Writes {
     pub(super) replication: EventWrites,
     pub(super) signed: SignedWrites,
     pub(super) notices: NoticeWrites,
-    /// For the cache.
+    /// The new states, for the cache.
     pub(super) states: Vec<(ConversationId, ConversationState)>,
 }
 
@@ -43,7 +43,7 @@ impl Writes {
         self.first.is_empty() && self.again.is_empty()
     }
 
-    /// Takes down what was decided for one conversation; `before` is what its row says, if it has one.
+    /// Adds the rows of one conversation's decision. `before` is its stored state, if it has a row.
     pub(super) fn add(
         &mut self,
         database: &Database,
@@ -115,7 +115,7 @@ impl Writes {
         Ok(())
     }
 
-    /// Takes down the rows of accounts of a room.
+    /// Adds the changed member rows of a room.
     pub(super) fn add_members(
         &mut self,
         database: &Database,
@@ -131,7 +131,7 @@ impl Writes {
         Ok(())
     }
 
-    /// Takes down who outside is owed news of what is stored.
+    /// Adds the outbox events of the stored entries.
     pub(super) fn announce(
         &mut self,
         database: &Database,
@@ -155,7 +155,7 @@ impl Writes {
         Ok(())
     }
 
-    /// Takes down which entries lose their content: they are written again whole, so that a repartition notices.
+    /// Adds the tombstones of erased entries. Each row is rewritten whole, so that a repartition records the change.
     pub(super) fn erase(
         &mut self,
         database: &Database,
@@ -205,7 +205,7 @@ pub(super) fn rewritten_row(
     Ok(entry_row(one, columns, version))
 }
 
-/// What differs between the rows of a conversation's entries.
+/// The columns that differ between a conversation's entries.
 struct Columns {
     seq: Seq,
     key: MessageKey,
@@ -242,8 +242,8 @@ impl Transaction {
     }
 
     pub(super) async fn write_appended(&mut self, writes: Writes) -> Result<(), StoreError> {
-        // Where one is there all the same, somebody made it since we looked, or the second net has caught something: it is
-        // decided anew.
+        // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate. The
+        // transaction is then retried.
         if !writes.first.is_empty() {
             self.insert_new(&CONVERSATION, writes.first).await?;
         }

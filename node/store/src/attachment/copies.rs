@@ -1,4 +1,4 @@
-//! What is stored about copies of attachments from other data centres and hosts.
+//! The stored state of attachments that are copied from other data centres and hosts.
 
 use serde::{Deserialize, Serialize};
 

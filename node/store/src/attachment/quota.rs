@@ -58,9 +58,6 @@ impl Quota {
 impl Database {
     /// Inserts a new record if it fits the quota. Reservations of one account are serialised. If the record is a copy
     /// that exists already, it does nothing.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] the record may exist.
     pub async fn reserve_attachment(
         &self,
         epoch: Epoch,
@@ -99,9 +96,6 @@ impl Database {
     }
 
     /// Returns how much of its quota an account uses.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn attachment_usage(&self, epoch: Epoch, owner: &AccountId) -> Result<Usage, StoreError> {
         let key = self.attachment_key(owner, MessageKey::default());
         self.transact(Access::Read, &move |mut transaction| {

@@ -64,10 +64,10 @@ impl ScanCursor {
     }
 }
 
-/// What became of a submitted message.
+/// The state of a submitted message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageState {
-    /// It was refused, is still on its way, or was removed by retention.
+    /// It was refused, is still in flight, or was removed by retention.
     Absent,
     /// It was revoked, burnt or deleted.
     Erased,
@@ -78,9 +78,6 @@ pub enum MessageState {
 impl Database {
     /// Returns a page of this database's records, and the cursor for the next one. It ignores fences, so it may return stale
     /// copies from a moving range; [`Self::replace_attachment`] rejects those.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn scan_attachments(
         &self,
         after: Option<ScanCursor>,
@@ -98,9 +95,6 @@ impl Database {
 
     /// Returns a page of the records in the cursor's range, and the cursor for the next one, which may be in the next range. It
     /// takes the fence, so a range that has moved away never appears empty.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn list_attachments(
         &self,
         epoch: Epoch,
@@ -146,9 +140,6 @@ impl Database {
     }
 
     /// Returns an account's uploads that have not been sent.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn pending_attachments(
         &self,
         epoch: Epoch,
@@ -175,9 +166,6 @@ impl Database {
     }
 
     /// Returns a page of an account's records, and the value of `after` for the next one.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn attachments_of(
         &self,
         epoch: Epoch,
@@ -209,9 +197,6 @@ impl Database {
     }
 
     /// Looks up the entry of a message that was submitted with an attachment.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn message_state(
         &self,
         epoch: Epoch,
@@ -222,9 +207,6 @@ impl Database {
     }
 
     /// As [`Self::message_state`], with the entry's position. That is 0 if the message is absent.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn find_carrier(
         &self,
         epoch: Epoch,
@@ -269,9 +251,6 @@ impl Database {
     }
 
     /// Returns the entry at a position in a conversation's log, which may be a tombstone.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn entry_at(
         &self,
         epoch: Epoch,

@@ -54,7 +54,7 @@ impl Lease {
     }
 }
 
-/// What one database holds.
+/// The content of one database.
 enum Content {
     /// Nothing, or an unfinished restore of this cluster.
     Restorable(Lease),

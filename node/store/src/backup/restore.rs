@@ -63,11 +63,8 @@ pub struct Writer<'a> {
 }
 
 impl Restore {
-    /// Takes the lease, unless another process has changed it since it was `seen`. The databases will have the ranges of `map`,
-    /// and the first data centre record of `settings`.
-    ///
-    /// # Errors
-    /// Any of a database.
+    /// Takes the lease, unless another process has changed it since it was `seen`. The databases will have the ranges
+    /// of `map`, and the first data centre record of `settings`.
     pub async fn claim<'a>(
         &'a self,
         seen: Lease,
@@ -118,10 +115,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Deletes what an earlier attempt has written.
-    ///
-    /// # Errors
-    /// Any of a database, or the lease was lost.
+    /// Deletes the rows of an earlier attempt. Fails if the lease was lost.
     pub async fn clear(&self) -> Result<(), Report> {
         let all = SlotRange {
             from: Slot(0),

@@ -321,9 +321,7 @@ impl Snapshot {
     }
 
     /// Returns the next rows, or `None` after the last. The caller must not let ten minutes pass between two calls.
-    ///
-    /// # Errors
-    /// Any of a database. The snapshot is unusable afterwards.
+    /// After an error the snapshot is unusable.
     pub async fn read(&mut self) -> Result<Option<Batch>, StoreError> {
         if self.kept_alive.elapsed() >= KEEPALIVE_INTERVAL {
             for transaction in &self.transactions {

@@ -1,4 +1,4 @@
-//! Erasing what a deleted account has sent, a bounded piece of a conversation at a time.
+//! Erases a deleted account's messages, one page of a conversation at a time.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind, SentMessages};
@@ -14,10 +14,10 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Most entries that one step looks at.
+/// The most entries that one step scans.
 const PAGE_ENTRIES: u32 = 256;
 
-/// Most sealed bytes that one step looks at; a single larger entry still makes a step.
+/// The most encrypted bytes that one step scans. A single larger entry gets a step of its own.
 const PAGE_BYTES: i64 = 4 << 20;
 /// Reactions that one query looks up.
 const REACTIONS_PER_QUERY: usize = 64;
@@ -26,11 +26,8 @@ const REACTIONS_PER_QUERY: usize = 64;
 const SEQ: usize = 3;
 
 impl Database {
-    /// Takes an account out of the entries behind a place: the next piece of them. The last place it has looked at;
-    /// nothing when none is left.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Erases an account from the next page of entries after `behind`. Returns the last position scanned, or `None` at
+    /// the end. Safe to repeat.
     pub async fn erase_entries(
         &self,
         epoch: Epoch,
@@ -58,13 +55,13 @@ impl Transaction {
         deletion: &Deletion,
         behind: Seq,
     ) -> Result<Option<Seq>, StoreError> {
-        // Under this lock nobody takes an entry back meanwhile.
+        // This lock excludes concurrent revocations.
         let Some((state, is_room)) = self.lock_conversation(conversation).await? else {
             return Ok(None);
         };
         let Some(until) = self.end_of_piece(conversation, behind).await? else {
-            // A new version tells conversation lists that their preview may be gone. It makes the home reload the
-            // conversation, so it is raised once and not for every piece.
+            // A new version shows conversation lists that their preview may be gone. It makes the home reload the
+            // conversation, so it is raised once and not for every page.
             if deletion.sent == SentMessages::Erased {
                 let relations = match is_room {
                     true => ROOM_RELATIONS,
@@ -168,7 +165,7 @@ impl Transaction {
         self.upsert(&EVENT, changed).await
     }
 
-    /// The parameters of "of the conversation and behind the place".
+    /// Returns the parameters that select a conversation's entries after `behind`.
     fn piece(&self, conversation: &ConversationId, behind: Seq) -> Vec<sea_orm::Value> {
         let mut values = self.conversation_key(conversation);
         values.push(LANE.into());
@@ -176,7 +173,7 @@ impl Transaction {
         values
     }
 
-    /// The last place of the next piece; only lengths travel for that.
+    /// Returns the last position of the next page. It reads only the entries' lengths.
     async fn end_of_piece(
         &self,
         conversation: &ConversationId,
@@ -218,7 +215,7 @@ impl Transaction {
         let Some(left) = change(&entry) else {
             return Ok(None);
         };
-        // What recognises a retry holds its sender.
+        // The client key derives from the sender, so it is removed with the sender.
         let is_nobodys = left.sender != entry.sender;
         let error = |error| self.database.error(error);
         let client_key = row

@@ -14,9 +14,7 @@ use crate::store::Database;
 
 impl Database {
     /// Hides the present entries of a conversation with another account from `account`. It follows [`Self::remove_traces`].
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn hide_history(
         &self,
         epoch: Epoch,

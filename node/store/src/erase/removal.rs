@@ -1,4 +1,4 @@
-//! Rows that go for good, where no repartition copies their range.
+//! Deletes rows, unless a repartition is copying their range.
 
 use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
 use tim_core::placement;
@@ -18,22 +18,19 @@ use crate::transaction::{Transaction, summary};
 /// Most entries that one step removes.
 const PAGE_ENTRIES: u32 = 500;
 
-/// What became of rows that were to go.
+/// The result of a step that deletes rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Removal {
-    /// They are gone.
+    /// All rows are deleted.
     Done,
-    /// A piece of them; there may be more.
+    /// One page is deleted. There may be more.
     Some,
-    /// A repartition copies the range: later.
+    /// A repartition is copying the range. Retry later.
     Copying,
 }
 
 impl Database {
-    /// Removes the cursors, member state and room membership that an account has in a conversation.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Removes the cursors, member state and room membership that an account has in a conversation. Safe to repeat.
     pub async fn remove_traces(
         &self,
         epoch: Epoch,
@@ -63,10 +60,7 @@ impl Database {
         .await
     }
 
-    /// Removes a conversation from an account's list.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Removes a conversation from an account's list. Safe to repeat.
     pub async fn remove_listing(
         &self,
         epoch: Epoch,
@@ -96,10 +90,8 @@ impl Database {
         .await
     }
 
-    /// Removes a whole conversation, a piece at a time. Of rooms, it removes only those between addresses.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Removes a whole conversation, a page at a time. Of rooms, it removes only those between addresses. Safe to
+    /// repeat.
     pub async fn remove_conversation(
         &self,
         epoch: Epoch,
@@ -117,10 +109,7 @@ impl Database {
         .await
     }
 
-    /// Removes the devices and push registrations of an address that this cluster no longer hosts.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Removes the devices and push registrations of an address whose hosting has ended. Safe to repeat.
     pub async fn remove_devices(&self, epoch: Epoch, account: &AccountId) -> Result<Removal, StoreError> {
         let key = &self.keys().account(account);
         self.transact(Access::Write, &move |mut transaction| {
@@ -142,10 +131,7 @@ impl Database {
         .await
     }
 
-    /// Removes what else is beside an account, and with it the task of its deletion.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Removes an account's remaining rows and its deletion task. Safe to repeat.
     pub async fn finish_deletion(
         &self,
         epoch: Epoch,
@@ -191,20 +177,20 @@ fn slot_of(id: &[u8]) -> i32 {
 }
 
 impl Transaction {
-    /// Takes the fence of an id for writing; whether rows of its range may go.
+    /// Takes the fence of an ID for writing, and returns whether rows of its range may be deleted.
     pub(crate) async fn may_remove(&mut self, id: &[u8], epoch: Epoch) -> Result<bool, StoreError> {
         self.admit_one(id, epoch, Access::Write).await?;
         Ok(self.is_quiet(placement::slot(id)))
     }
 
-    /// Whether no repartition is under way in the range of a slot whose fence is held.
+    /// Returns whether no repartition is in progress in a slot's range, whose fence must be held.
     pub(crate) fn is_quiet(&self, slot: Slot) -> bool {
         let fence = self.fences.iter().find(|fence| fence.covers(slot));
         fence.is_some_and(|fence| fence.state == FenceState::Open && !fence.copying)
     }
 
     async fn remove_conversation(&self, conversation: &ConversationId) -> Result<Removal, StoreError> {
-        // Whoever would write to it waits, and finds it gone.
+        // A concurrent writer waits for this lock, and then finds no row.
         let Some((state, _)) = self.lock_conversation(conversation).await? else {
             return Ok(Removal::Done);
         };
@@ -272,7 +258,7 @@ impl Transaction {
         Ok(Removal::Done)
     }
 
-    /// Deletes the entries up to a place; how many.
+    /// Deletes the entries up to a position, and returns their number.
     pub(crate) async fn delete_entries(
         &self,
         conversation: &ConversationId,

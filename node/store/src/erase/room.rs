@@ -1,4 +1,4 @@
-//! Taking a deleted account out of a room.
+//! Removes a deleted account from a room.
 
 use tim_core::conversation::{Rank, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
@@ -17,25 +17,24 @@ use crate::transaction::{Transaction, summary};
 /// Rows that one query for a successor reads.
 const PAGE_ROWS: usize = 1_000;
 
-/// What became of an account's part in a room.
+/// The result of [`Database::detach_from_room`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detached {
-    /// It has none any more.
+    /// The account has no standing in the room.
     Done,
-    /// It has none any more, and the replicated room has another founder or has ended. The caller submits
+    /// As `Done`, and the replicated room has a new founder or is cancelled. The caller submits
     /// [`tim_core::conversation::RoomOperation::Restate`]; until then a repeated call returns this again.
     Restate,
-    /// Who was to have the room instead has just left it: look again.
+    /// The chosen successor has just left the room. Retry.
     Again,
 }
 
 impl Database {
-    /// Takes an account out of a room, whatever it was to it. A room that it founded goes to the manager, or else the
-    /// member, who has been in it for longest, preferring those who are not muted, and ends where nobody is left. With `announce`, its webhook events are stored with it; `now_ns` is the
-    /// wall clock in Unix nanoseconds.
+    /// Removes an account from a room, whatever its standing. Safe to repeat.
     ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// If it is the founder, the room passes to the longest-standing manager or else member, preferring those who are
+    /// not muted. Without a successor the room is cancelled. With `announce`, the webhook events are stored in the same
+    /// transaction. `now_ns` is the wall clock in Unix nanoseconds.
     pub async fn detach_from_room(
         &self,
         epoch: Epoch,
@@ -63,8 +62,8 @@ impl Database {
         .await
     }
 
-    /// Who gets a room that the account has founded: of its managers, or else of its members, whoever came first. Muted ones
-    /// come last.
+    /// Returns the successor of a room's founder: the earliest manager, or else the earliest member. Muted ones come
+    /// last.
     async fn successor(
         &self,
         epoch: Epoch,
@@ -106,7 +105,7 @@ impl Database {
     }
 }
 
-/// Behind which entry a member has come.
+/// Returns the entry after which a member last joined.
 fn present_since(member: &RoomMember) -> Seq {
     let window = member.windows.as_slice().last();
     window.map_or(Seq(u64::MAX), |window| window.after)

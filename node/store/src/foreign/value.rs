@@ -11,7 +11,7 @@ use sqlx::postgres::{PgRow, PgTypeInfo};
 use sqlx::sqlite::{SqliteRow, SqliteTypeInfo};
 use sqlx::{Database, MySql, Postgres, Row as _, Sqlite, Type, TypeInfo as _, ValueRef as _};
 
-/// What a result column is used for.
+/// The purpose of a result column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reads {
     /// The ID of an account or a room.
@@ -139,7 +139,7 @@ pub(super) trait Decoder: Database {
 
 impl Decoder for MySql {
     fn encoding(of: &MySqlTypeInfo) -> Option<Encoding> {
-        // The type's name does not tell signed from unsigned TINYINT(1), or a binary collation from binary data.
+        // The type's name does not distinguish signed from unsigned TINYINT(1), or a binary collation from binary data.
         Some(match of.name() {
             "YEAR" | "JSON" => return None,
             "DECIMAL" => Encoding::Decimal,

@@ -33,7 +33,7 @@ impl Retained {
 }
 
 impl Database {
-    /// Deletes a conversation's expired grants, one piece per transaction.
+    /// Deletes a conversation's expired grants, one page per transaction.
     pub(crate) async fn trim_grants(&self, retained: &Retained) -> Result<(), StoreError> {
         loop {
             let removal = self
@@ -50,11 +50,8 @@ impl Database {
         }
     }
 
-    /// Deletes one piece of a deleted account's key material: the boxes for it, its sessions unless its messages are kept, and
-    /// the member list of a room that has no members left.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. It may be repeated.
+    /// Deletes one page of a deleted account's key material: the boxes for it, its sessions unless its messages are
+    /// kept, and the member list of a room that has no members left. Safe to repeat.
     pub async fn remove_grants(
         &self,
         epoch: Epoch,
@@ -145,7 +142,7 @@ impl Transaction {
         self.delete_grants(of, "account = ?", vec![account.into()]).await
     }
 
-    /// Deletes one piece of a conversation's rows that satisfy an SQL condition.
+    /// Deletes one page of a conversation's rows that satisfy an SQL condition.
     pub(crate) async fn delete_grants(
         &self,
         (slot, conversation): Key,

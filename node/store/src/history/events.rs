@@ -38,7 +38,7 @@ impl Filter {
     }
 }
 
-/// Returns the highest `mid` of an event that a query asks for.
+/// Returns the highest `mid` of an event that a query selects.
 pub(super) fn newest_mid(query: &HistoryQuery) -> Mid {
     let by_time = query.not_after_ns.map_or(Mid::MAX, |moment_ns| {
         let tick = Mid::next(moment_ns, i64::MIN, DataCenterNumber(0));

@@ -19,7 +19,7 @@ struct Collected {
 }
 
 impl Collected {
-    /// Adds a page. Returns its last entry if it has as many as were asked for, so that further ones may follow.
+    /// Adds a page. Returns its last entry if the page is full, so that further ones may follow.
     fn add(&mut self, page: Page) -> Option<Entry> {
         let asked = self.query.remaining(&self.entries, self.bytes).entries as usize;
         let last = page

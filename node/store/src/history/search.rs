@@ -1,22 +1,23 @@
-//! Finding the place of a moment in a conversation, a few places at a time: times never decrease from entry to entry.
+//! Finds the position of a timestamp in a conversation by an n-ary search. Timestamps never decrease from entry to
+//! entry.
 
 use tim_core::id::Seq;
 
-/// Places that are asked about at once. Four rounds find one among a million.
+/// Positions per round. Four rounds find one among a million.
 const PLACES_AT_ONCE: u64 = 32;
 
-/// The search for the newest entry that was stored at a moment or before.
+/// The search for the newest entry that was stored at or before a timestamp.
 #[derive(Debug)]
 pub(super) struct MomentSearch {
     moment_ns: i64,
-    /// It is not before this place; 0 before the first.
+    /// The inclusive lower bound; 0 is before the first entry.
     from: u64,
-    /// Nor behind this one.
+    /// The inclusive upper bound.
     to: u64,
 }
 
 impl MomentSearch {
-    /// Among the entries up to `newest`.
+    /// Starts a search among the entries up to `newest`.
     pub(super) fn new(newest: Seq, moment_ns: i64) -> Self {
         Self {
             moment_ns,
@@ -25,8 +26,8 @@ impl MomentSearch {
         }
     }
 
-    /// The places whose times are needed next, in order; none when the entry is found. The newest that comes into question is
-    /// among them, so that who asks for what has just been said is answered at once.
+    /// Returns the positions whose timestamps are needed next, in order, or none once the entry is found. They include
+    /// the upper bound, so a search for a recent time ends after one round.
     pub(super) fn places(&self) -> Vec<Seq> {
         let width = self.to - self.from;
         let count = width.min(PLACES_AT_ONCE);
@@ -34,7 +35,8 @@ impl MomentSearch {
         (1..=count).map(|number| Seq(self.from + part(number))).collect()
     }
 
-    /// Takes the times of those that are there. One that is missing has gone because of its age: it was older than all others.
+    /// Narrows the bounds by the timestamps found. A missing entry was removed by retention, so it is older than all
+    /// others.
     pub(super) fn narrow(&mut self, places: &[Seq], times: &[(Seq, i64)]) {
         let too_new = times.iter().filter(|(_, time_ns)| *time_ns > self.moment_ns);
         let too_new = too_new.map(|(place, _)| *place).min();
@@ -45,7 +47,7 @@ impl MomentSearch {
         self.to = too_new.map_or(self.from, |place| place.0 - 1);
     }
 
-    /// The place of the entry; 0 where all are newer.
+    /// Returns the entry's position, or 0 if all entries are newer.
     pub(super) fn found(&self) -> Seq {
         Seq(self.from)
     }
@@ -55,7 +57,7 @@ impl MomentSearch {
 mod tests {
     use super::*;
 
-    /// Searches a conversation whose entries up to `trimmed` have gone; the place, and how many rounds it took.
+    /// Searches a conversation that is trimmed up to `trimmed`. Returns the position and the number of rounds.
     fn search(times: &[i64], trimmed: u64, moment_ns: i64) -> (u64, usize) {
         let mut search = MomentSearch::new(Seq(times.len() as u64), moment_ns);
         let mut rounds = 0;
@@ -73,9 +75,9 @@ mod tests {
     }
 
     #[test]
-    fn every_moment_of_every_short_conversation_is_found() {
+    fn every_timestamp_of_short_conversations_is_found() {
         for length in 0..70_i64 {
-            // Some at the same moment.
+            // Some entries share a timestamp.
             let times: Vec<i64> = (0..length).map(|place| place / 3 * 10).collect();
             for moment in -1..=length * 4 {
                 let wanted = times.iter().filter(|time| **time <= moment).count() as u64;

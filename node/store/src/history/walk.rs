@@ -1,23 +1,23 @@
-//! Which places to look at for the messages of a page: from the newest back, in pieces that grow.
+//! Chooses the ranges of positions to scan for a history page: backwards from the newest, in growing pieces.
 //!
-//! Nearly every page is in the first piece. Behind it may lie a hundred thousand comings and goings, or the place from which on
-//! everything has gone: that is asked for only then.
+//! Nearly every page lies in the first piece. Before it there may be a hundred thousand joins and leaves, or the
+//! retention boundary. Those are queried only if the first piece is not enough.
 
 use tim_core::conversation::{QuietRuns, Window, Windows};
 use tim_core::id::Seq;
 
-/// Places in the first piece; all the messages of a page are hardly ever farther apart.
+/// Positions in the first piece. The messages of a page are rarely further apart.
 const FIRST_PLACES: u64 = 1_000;
-/// Most places in one piece: an engine looks through them in some ten milliseconds.
+/// The most positions in one piece. An engine scans them in about ten milliseconds.
 pub(super) const MOST_PLACES: u64 = 16_000;
 
-/// A way back through a conversation.
+/// A backward scan of a conversation.
 #[derive(Debug)]
 pub(super) struct Walk {
-    /// The next place to look at.
+    /// The next position to scan.
     place: Seq,
     places: u64,
-    /// There is nothing up to here.
+    /// The scan ends after this position.
     nothing_until: Seq,
     quiet: QuietRuns,
     is_known: bool,
@@ -50,7 +50,7 @@ impl Walk {
         self.nothing_until = self.nothing_until.max(seq);
     }
 
-    /// The place behind which the next piece begins, and its last; none at the beginning of the conversation.
+    /// Returns the next piece as `(after, until]`, or `None` at the start of the conversation.
     pub(super) fn next_piece(&mut self) -> Option<(Seq, Seq)> {
         let until = self.quiet.before(self.place);
         let window = self.windows.iter().rfind(|window| window.after < until)?;
@@ -69,12 +69,12 @@ impl Walk {
         self.place = Seq(seq.0.saturating_sub(1));
     }
 
-    /// Whether it is worth asking what may be passed over.
+    /// Returns whether to query the runs that can be skipped.
     pub(super) fn is_long(&self) -> bool {
         !self.is_known && self.place > self.nothing_until
     }
 
-    /// Takes what may be passed over.
+    /// Sets the runs to skip, and the end of the scan.
     pub(super) fn know(&mut self, quiet: QuietRuns, nothing_until: Seq) {
         self.quiet = quiet;
         self.stop_at(nothing_until);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pieces_hold_every_place_once() {
+    fn pieces_cover_every_position_once() {
         assert_eq!(pieces(Walk::back_from(Seq(0))), []);
         assert_eq!(pieces(Walk::back_from(Seq(10))), [(0, 10)]);
         let found = pieces(Walk::back_from(Seq(100_000)));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_no_message_is_passed_over() {
+    fn runs_without_messages_are_skipped() {
         let mut quiet = QuietRuns::default();
         (500..=900_000).for_each(|place| quiet.add(Seq(place)));
         let mut walk = Walk::back_from(Seq(900_005));

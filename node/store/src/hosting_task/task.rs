@@ -14,11 +14,10 @@ use crate::attachment::Obstacle;
 pub struct Task {
     /// The address. Conversations are named as it sees them.
     pub address: Address,
-    /// What to do.
     pub work: Work,
 }
 
-/// What a task does.
+/// The action of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work {
     /// Exchanges keys, profile and devices with the other host.
@@ -34,14 +33,12 @@ pub enum Work {
     Join,
     /// Copies a conversation's log. Until then this cluster does not act for the address in it.
     Copy {
-        /// The conversation.
         scope: Scope,
         /// Addresses whose hosts may hold the room.
         members: Vec<Address>,
     },
     /// Lets the hosts of `members` send a room's events while it is being copied.
     Accept {
-        /// The room.
         room: RoomName,
         /// As in [`Self::Copy`].
         members: Vec<Address>,
@@ -69,7 +66,7 @@ pub enum Work {
     Erase,
     /// Begins a new key epoch in a conversation that was restored without another host.
     Rekey(Scope),
-    /// Offers the address's attachments to its other host, again and again. Needs `Feature::ReplicatedAttachments`.
+    /// Periodically offers the address's attachments to its other host. Needs `Feature::ReplicatedAttachments`.
     Files(Box<FilesPass>),
 }
 
@@ -123,7 +120,7 @@ pub enum Kind {
     Files = 16,
 }
 
-/// What decides a task's slot.
+/// The ID that determines a task's slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
     /// Most tasks are stored with their address.
@@ -133,7 +130,6 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// Returns the slot.
     #[must_use]
     pub fn slot(self) -> Slot {
         match self {
@@ -150,7 +146,6 @@ impl Work {
         Task { address, work: self }
     }
 
-    /// Returns its variant.
     #[must_use]
     pub fn kind(&self) -> Kind {
         match self {
@@ -196,7 +191,7 @@ impl Task {
         Some(self.work.scope()?.conversation(self.address))
     }
 
-    /// Returns what it is stored with.
+    /// Returns the subject with which the task is stored.
     #[must_use]
     pub fn subject(&self) -> Subject {
         match (self.work.kind(), self.conversation()) {

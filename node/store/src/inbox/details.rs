@@ -19,7 +19,6 @@ use crate::transaction::{Transaction, summary};
 /// One conversation of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InboxQuery {
-    /// The conversation.
     pub conversation: ConversationId,
     /// Its summary. The details may be newer.
     pub summary: Summary,
@@ -40,7 +39,7 @@ pub struct Preview<P> {
     pub content: P,
 }
 
-/// What the list shows of a conversation beyond its summary.
+/// A conversation's details in the list, beyond its summary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InboxDetails<P> {
     /// The account's preferences.
@@ -108,9 +107,6 @@ fn scan(
 impl Database {
     /// Loads the details of a page. `reduce` turns each preview into a small value as soon as it is read, so that large
     /// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn inbox_details<P: Send + Sync>(
         &self,
         account: &AccountId,

@@ -30,7 +30,6 @@ const ROWS: Packed<2, 2> = Packed {
 /// A conversation and the key of its rows, which is the same in every database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InboxKey {
-    /// The conversation.
     pub conversation: ConversationId,
     pub(super) slot: Slot,
     pub(super) row: RowKey,
@@ -71,9 +70,6 @@ impl Database {
 
     /// Returns an account's current list. `known` is an earlier result for that account, from any database. It is returned if
     /// it is still current, and otherwise only the new rows are decrypted.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn inbox_list(
         &self,
         epoch: Epoch,

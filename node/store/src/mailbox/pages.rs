@@ -71,9 +71,6 @@ struct Reading {
 
 impl Database {
     /// Returns the page after each position. A deleted mailbox has a page, too.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn read_mailboxes(
         &self,
         reads: &[(MailboxRead, Epoch)],

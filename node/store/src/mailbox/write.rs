@@ -43,10 +43,7 @@ impl Held {
 
 impl Database {
     /// Applies operations in order, and returns each mailbox's heads after its operation. A changed mailbox becomes owed to all other
-    /// data centres but `from`.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// data centres but `from`. Safe to repeat.
     pub async fn change_mailboxes(
         &self,
         changes: &[Change],

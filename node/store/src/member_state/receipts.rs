@@ -33,9 +33,6 @@ pub struct ReceiptPage {
 impl Database {
     /// Returns 1 to [`MAX_RECEIPTS`] read positions that follow the account `after`. Accounts that have read nothing, and
     /// former members of a room, are left out.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn receipts(
         &self,
         epoch: Epoch,

@@ -119,9 +119,7 @@ type Held = (MemberState, i64);
 
 impl Database {
     /// Applies requested changes in order; `now_ms` is the wall clock in Unix milliseconds. The caller has authorised them.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn change_member_states(
         &self,
         changes: &[((MemberStateId, MemberStateChange), Epoch)],
@@ -136,9 +134,7 @@ impl Database {
     }
 
     /// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying ends.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn merge_member_states(
         &self,
         from: DataCenterNumber,

@@ -1,5 +1,5 @@
-//! By which rule accounts get their ids, noted beside the accounts. By another one nobody would find the own account again, and
-//! whoever registers a name that is taken would get a new one.
+//! Records the rule that derives account IDs from names. Under another rule, users would not find their accounts, and a
+//! name that is taken could be registered again.
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -8,14 +8,14 @@ use crate::keys::RowKey;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Tables with rows that only the present rule finds.
+/// Tables whose rows can be found only under the current rule.
 const WITH_IDS: [&str; 2] = ["tim_account", "tim_conversation"];
 
 impl Database {
-    /// Notes the rule of this cluster, unless the accounts that are here have their ids by another one.
+    /// Records the cluster's rule.
     ///
     /// # Errors
-    /// [`StoreError::OtherAccountIds`], which stays so; or any of the database.
+    /// [`StoreError::OtherAccountIds`] if the stored IDs derive from another rule. That needs action.
     pub(super) async fn keep_account_rule(&self, rule: &RowKey) -> Result<(), StoreError> {
         let noted = self.transact(Access::Read, &|transaction| {
             Box::pin(async move {

@@ -1,4 +1,4 @@
-//! The owner of a database: one row with the cluster, the name and a value that only the right storage key gives.
+//! The binding of a database: one row with the cluster ID, the database's name and a check value of the storage key.
 
 use tim_core::feature::upgrade::StoredLevel;
 
@@ -8,7 +8,7 @@ use crate::level;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// The lowest schema version a node must know to use a database of today.
+/// The lowest schema version that a node must support to use the current schema.
 const SCHEMA_MINIMUM: i64 = 1;
 
 impl Database {
@@ -65,7 +65,7 @@ impl Transaction {
         Ok(true)
     }
 
-    /// Binds a database that is bound to nobody.
+    /// Binds the database to this cluster, unless it is bound already.
     pub(super) async fn bind(&self) -> Result<(), StoreError> {
         if self.check_binding().await? {
             return Ok(());

@@ -18,7 +18,7 @@ const GENERATION_ROW: i16 = 2;
 /// Rounds of reading and copying before concurrent writers count as contention.
 const MAX_ROUNDS: u32 = 4;
 
-/// Who may found the control group.
+/// The node that may found the control group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
     /// The node that claimed it first.
@@ -38,7 +38,6 @@ struct Record {
 /// One database that holds a copy of the bootstrap record.
 #[derive(Debug, Clone)]
 pub struct BootstrapReplica {
-    /// The database.
     pub database: Database,
     /// Whether it must respond. The others are read and written if they do.
     pub required: bool,
@@ -56,19 +55,16 @@ pub struct BootstrapReplicas {
 type Copies<'a> = Vec<(&'a BootstrapReplica, Option<Record>)>;
 
 impl BootstrapReplicas {
-    /// Returns the newest record, after copying it to the databases that lack it.
-    ///
-    /// # Errors
-    /// Any of a required database.
+    /// Returns the newest record, after copying it to the databases that lack it. Fails if a required database does.
     pub async fn read(&self) -> Result<Option<Bootstrap>, StoreError> {
         Ok(newest(&self.replicate().await?).map(|record| record.holder))
     }
 
     /// Replaces the record by `claim` if it names the group `expected`, or is absent for `None`. Returns the record
-    /// afterwards, whoever wrote it.
+    /// afterwards, which may be another node's.
     ///
     /// # Errors
-    /// Any of a required database. The claim may have succeeded; [`Self::read`] shows that.
+    /// A required database has failed. The claim may have succeeded; [`Self::read`] shows that.
     pub async fn claim(
         &self,
         expected: Option<u64>,
@@ -152,10 +148,7 @@ fn newest(copies: &Copies<'_>) -> Option<Record> {
 }
 
 impl Database {
-    /// Claims the right to found the control group in this database alone; returns who has it.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] asking again tells.
+    /// Claims the right to found the control group, in this database alone. Returns the holder. Safe to repeat.
     pub async fn claim_bootstrap(&self, claim: &Bootstrap) -> Result<Bootstrap, StoreError> {
         let record = Record {
             holder: claim.clone(),
@@ -166,17 +159,11 @@ impl Database {
     }
 
     /// Returns this database's copy of the bootstrap record.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn bootstrap(&self) -> Result<Option<Bootstrap>, StoreError> {
         Ok(self.bootstrap_record().await?.map(|record| record.holder))
     }
 
     /// Returns whether the database has been part of a cluster whose fences covered all slots.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn has_joined_founded_cluster(&self) -> Result<bool, StoreError> {
         let record = self.bootstrap_record().await?;
         Ok(record.is_some_and(|record| record.generation > 0))

@@ -27,9 +27,6 @@ impl Store {
 
 impl Database {
     /// Returns this database's copy of the record, and adopts the feature level at which it was written.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
@@ -43,10 +40,7 @@ impl Database {
         .await
     }
 
-    /// Writes `wanted` if the copy still is `expected`. Read it again to learn the outcome.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Writes `wanted` if the copy still is `expected`. Read it again to learn the outcome. Safe to repeat.
     pub async fn swap_data_center_record(
         &self,
         expected: Option<&[u8]>,
@@ -78,9 +72,6 @@ impl Database {
     }
 
     /// Returns whether the database holds any account or conversation.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn holds_data(&self) -> Result<bool, StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {

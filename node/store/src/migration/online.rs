@@ -56,7 +56,6 @@ pub struct Step {
     pub table: &'static str,
     /// The step waits until this level is active. For a backfill, it is the level from which all nodes write the value themselves.
     pub level: FeatureLevel,
-    /// The change.
     pub change: Change,
 }
 
@@ -71,19 +70,17 @@ impl Step {
     }
 }
 
-/// What an online migration does.
+/// The action of an online migration.
 #[derive(Debug, Clone, Copy)]
 pub enum Change {
     /// Builds a non-unique index. On SQLite, writers wait until it is built.
     Index {
-        /// The name of the index.
         name: &'static str,
         /// Its columns, separated by commas.
         columns: &'static str,
     },
     /// Builds a partial unique index, on PostgreSQL only. Another index must already enforce its uniqueness.
     PostgresUniqueIndex {
-        /// The name of the index.
         name: &'static str,
         /// Its columns, separated by commas.
         columns: &'static str,
@@ -91,10 +88,7 @@ pub enum Change {
         condition: &'static str,
     },
     /// Drops an index, on PostgreSQL only.
-    PostgresDropIndex {
-        /// The name of the index.
-        name: &'static str,
-    },
+    PostgresDropIndex { name: &'static str },
     /// Updates existing rows in batches, in primary key order. It must change neither the key nor `version`.
     Backfill {
         /// The assignments of an `UPDATE`.
@@ -169,8 +163,7 @@ enum Outcome {
 impl Database {
     /// Returns once all `steps` are complete, whichever node runs them. It can be cancelled at any point.
     ///
-    /// # Errors
-    /// Any of the database except lock conflicts and timeouts, which are retried. Progress is kept; call it again.
+    /// Lock conflicts and timeouts are retried. After any other error the progress is kept; call it again.
     pub async fn migrate_online(
         &self,
         steps: &[Step],

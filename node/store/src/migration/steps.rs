@@ -1,9 +1,9 @@
-//! The steps that led to the schema of today, as text per engine. Text that was released never changes: a database that
-//! has taken a step does not take it again.
+//! The migration steps, as SQL per engine. A released step never changes, because a database applies each step only
+//! once.
 
 use crate::dsn::Engine;
 
-/// One step, re-runnable in each of its statements.
+/// One migration. Each of its statements is idempotent.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub(super) name: &'static str,
@@ -23,7 +23,7 @@ macro_rules! step {
     };
 }
 
-/// All steps in their order. New ones go to the end; [`super`] says how one is made.
+/// All steps in order. Add new ones at the end; see [`super`].
 pub(super) const STEPS: &[Step] = &[
     step!("m0001_first_tables"),
     step!("m0002_outbox"),

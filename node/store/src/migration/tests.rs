@@ -1,4 +1,4 @@
-//! What the steps add up to, compared with the schema of today by the catalogues of real databases.
+//! Compares the result of the migration steps with the described schema, using the catalogues of real databases.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::store::{Database, Store, StoreConfig};
 use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
-/// Tables that only this module's statements know: the steps alone say what they are.
+/// Tables that are defined only by the steps, and have no description in `schema.rs`.
 const OWN: [&str; 8] = [
     "tim_account_rule",
     "tim_binding",
@@ -25,11 +25,11 @@ const OWN: [&str; 8] = [
     "tim_storage_key",
 ];
 
-/// A column or an index: table, its name, and what it is like.
+/// A column or an index: its table, name and definition.
 type Part = (String, String, String);
 
 #[tokio::test]
-async fn the_steps_lead_to_the_schema_of_today_on_sqlite() {
+async fn steps_produce_the_described_schema_on_sqlite() {
     let directory = TempDir::new().unwrap();
     let dsn = |name: &str| format!("sqlite:{}", directory.path().join(name).display());
     compare(&dsn("steps"), &dsn("today")).await;
@@ -37,13 +37,13 @@ async fn the_steps_lead_to_the_schema_of_today_on_sqlite() {
 
 #[tokio::test]
 #[ignore = "needs a database server"]
-async fn the_steps_lead_to_the_schema_of_today_on_postgresql() {
+async fn steps_produce_the_described_schema_on_postgresql() {
     on_server(Kind::Postgres).await;
 }
 
 #[tokio::test]
 #[ignore = "needs a database server"]
-async fn the_steps_lead_to_the_schema_of_today_on_mariadb() {
+async fn steps_produce_the_described_schema_on_mariadb() {
     on_server(Kind::MariaDb).await;
 }
 
@@ -86,7 +86,7 @@ fn described() -> impl Iterator<Item = &'static Table> {
     MOVING.into_iter().chain([&CHANGE])
 }
 
-/// Makes the tables as they are described today.
+/// Creates the tables from their descriptions.
 async fn create(database: &Database) {
     let transaction = database.begin_to_migrate().await.unwrap();
     for table in described() {
@@ -140,7 +140,7 @@ async fn parts(database: &Database) -> BTreeSet<Part> {
     parts
 }
 
-/// Statements that bring what is missing, per engine.
+/// Returns the statements that add the missing parts, per engine.
 fn proposal(steps: &BTreeSet<Part>, missing: &[&Part]) -> String {
     let mut text = String::new();
     for engine in [Engine::Sqlite, Engine::Postgres, Engine::MySql] {

@@ -1,7 +1,7 @@
-//! Accounts that are taken out of rooms because they are deleted.
+//! Webhook events for accounts that are removed from rooms because they are deleted.
 //!
-//! No entry of the room says so, of which the event could be. What is told is what the account's own client would have caused:
-//! it hands over what it has founded and leaves, or ends the room in which it is alone.
+//! The removal writes no entry from which an event could derive. The events are those that the account's own client
+//! would cause: it hands over a room that it founded and leaves, or cancels a room in which it is alone.
 
 use tim_core::conversation::Room;
 use tim_core::id::AccountId;
@@ -12,13 +12,13 @@ use crate::error::StoreError;
 use crate::statement::Row;
 use crate::store::Database;
 
-/// An account that is taken out of a room.
+/// An account's removal from a room.
 pub(crate) struct Departure<'a> {
     pub(crate) account: &'a AccountId,
     pub(crate) was_member: bool,
     pub(crate) before: &'a Room,
     pub(crate) after: &'a Room,
-    /// The conversation's with this change: no other has the same, so the events have their ids of it.
+    /// The conversation's version after the change. It is unique, so the events' IDs derive from it.
     pub(crate) version: i64,
     pub(crate) at_ns: i64,
 }
@@ -36,7 +36,7 @@ impl Departure<'_> {
 }
 
 impl Database {
-    /// The events of a departure, if anybody is to be told of them.
+    /// Returns the outbox rows of a departure, if room events are announced.
     pub(crate) fn events_of_departure(&self, departure: &Departure<'_>) -> Result<Vec<Row>, StoreError> {
         if !self.inner.shared.announce.rooms {
             return Ok(Vec::new());
@@ -54,7 +54,7 @@ impl Database {
                 change,
                 by: departure.account.clone(),
             };
-            // They are told in the order of their times.
+            // Events are delivered in the order of their timestamps.
             let at_ns = departure.at_ns.saturating_add(place);
             self.event_row(slot, id, Recipient::Webhook.code(), at_ns, &happened)
         })

@@ -1,8 +1,8 @@
-//! Accounts that come and go.
+//! Presence events.
 //!
-//! The outbox keeps, in a row for nobody, whom the recipients hold for online. It changes in the transaction that stores the
-//! event: so they hear of each change once, whoever has noticed it and however often, and whom every node has forgotten
-//! can still be found.
+//! For each account that was last reported as online, the outbox keeps a marker row without a recipient. The marker
+//! changes in the transaction that stores the event. So each change is reported once, however many nodes notice it, and
+//! an account that no node tracks any more can still be found.
 
 use std::collections::HashMap;
 
@@ -21,35 +21,32 @@ use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// In the place of a recipient: an account that they hold for online. Such a row counts as sent once they do not.
+/// The `target` of a marker row. The row counts as sent once the account has been reported as offline.
 const HELD_FOR_ONLINE: i64 = 3;
 
-/// Places of columns in a row of the outbox.
+/// Indexes into the columns of `OUTBOX`.
 const SENT: usize = 3;
 const VERSION: usize = 6;
 
-/// An account of which something is to be told.
+/// The rows for one account's presence change.
 struct Told {
     slot: Slot,
     epoch: Epoch,
     key: RowKey,
-    /// Its row, as it is while the recipients hold the account for online, in its first version.
+    /// The first version of its marker row.
     held: Row,
     events: Vec<Row>,
 }
 
-/// A row as it stands in the database.
+/// A stored marker row.
 struct Found {
     is_sent: bool,
     version: i64,
 }
 
 impl Database {
-    /// Keeps an event for recipients where accounts came or went since they were last told; for each account whether that
-    /// is so. An event that is not wanted needs no recipient, but has to be said all the same.
-    ///
-    /// # Errors
-    /// Any of the database. After [`StoreError::CommitInDoubt`] it is done again.
+    /// Queues an event for each account whose last reported state differs from `online`, and returns per account
+    /// whether it did. Call it even without `recipients`, so that the state is recorded. Safe to repeat.
     pub async fn put_presence_events(
         &self,
         accounts: &[(AccountId, Epoch)],
@@ -70,10 +67,7 @@ impl Database {
         .await
     }
 
-    /// Accounts that recipients hold for online, those first who have been so for longest, behind another one.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the markers of the accounts that were last reported as online, oldest first, starting after `after`.
     pub async fn held_for_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
@@ -139,7 +133,7 @@ impl Transaction {
         Ok(answers)
     }
 
-    /// What recipients believe of accounts, by their places.
+    /// Returns the stored markers by the index of their account.
     async fn find_held(
         &mut self,
         told: &[Told],

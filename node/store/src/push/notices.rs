@@ -71,7 +71,7 @@ impl QueuedNotice {
     }
 }
 
-/// What has become of a notice.
+/// The result of checking a notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checked {
     /// Its wakes are scheduled. If the sender has sent more, the row stays for the newest message.
@@ -131,9 +131,6 @@ impl NoticeWrites {
 
 impl Database {
     /// Returns the oldest notices that were queued until `until_ms`.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn push_notices(
         &self,
         until_ms: i64,
@@ -161,10 +158,7 @@ impl Database {
     }
 
     /// Removes checked notices. Those that stay count as queued at `queued_ms`. Returns `false` if it has left rows as they are,
-    /// because their range accepts no writes.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// because their range accepts no writes. Safe to repeat.
     pub async fn settle_push_notices(
         &self,
         notices: &[(QueuedNotice, Checked)],
@@ -183,9 +177,6 @@ impl Database {
     }
 
     /// Returns the members of each room, with one query. Damaged rows are left out.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn members_of_rooms(
         &self,
         rooms: &[(ConversationId, Epoch)],
@@ -286,7 +277,7 @@ impl Transaction {
                 (Checked::Done, Some(notice)) if newest > notice.message.seq => {
                     let mut next = notice.clone();
                     next.message.seq = newest;
-                    // What was there before the check is covered by the wakes that the check has scheduled.
+                    // The wakes that the check has scheduled cover all earlier messages.
                     next.stored_ms = if newest == queued.newest {
                         queued.read_ms
                     } else {

@@ -1,4 +1,4 @@
-//! Deleting what is not needed any more: the source's rows behind a finished move, the target's behind a cancelled one.
+//! Cleanup: deletes the source's rows after a completed move, and the target's after a cancelled one.
 
 use tim_core::repartition::Done;
 
@@ -14,7 +14,7 @@ use crate::transaction::{Transaction, summary};
 const MAX_CLEAN_ROWS: u64 = 2_048;
 
 impl Move<'_> {
-    /// Source: deletes a piece of the moved rows. The fence row stays and points to who has them now.
+    /// Source: deletes a batch of the moved rows. The fence stays and points to their new database.
     pub(super) async fn clean_source(&self) -> Result<Done, StoreError> {
         let source = self.source()?;
         let fence = self.announce_term(source).await?;
@@ -62,8 +62,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Target: deletes a piece of the copied rows, and with the last one the fence row and the checkpoints. Deletes nothing
-    /// unless the range is `incoming` for this operation.
+    /// Target: deletes a batch of the copied rows, and with the last one the fence row and the checkpoints. Deletes
+    /// nothing unless the range is `incoming` for this operation.
     pub(super) async fn clean_target(&self) -> Result<Done, StoreError> {
         if self.moved_fence().await?.is_some() {
             let reason = "the range has moved, the target's rows are in use";
@@ -170,7 +170,7 @@ impl Transaction {
     }
 }
 
-/// MySQL limits a DELETE by itself; the others are given the keys.
+/// Returns a DELETE of at most `rows` rows. Only MySQL supports `LIMIT` there; the other engines get a subquery.
 fn delete_text(engine: Engine, table: &Table, rows: u64) -> String {
     let name = table.name;
     let key = table

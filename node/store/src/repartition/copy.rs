@@ -1,5 +1,5 @@
-//! Copying a range in key order, with a checkpoint in the target: after a crash it goes on where the target's last
-//! commit left it.
+//! Copies a range in key order. The checkpoint is stored in the target, so after a crash the copy resumes at the
+//! target's last commit.
 
 use futures::future::join;
 use tim_core::repartition::Done;
@@ -22,7 +22,7 @@ const PIECES_PER_STEP: usize = 4;
 /// Rows or primary keys of one table.
 pub(super) type Batch = (&'static Table, Vec<Row>);
 
-/// How far a table is copied.
+/// The progress of one table's copy.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Checkpoint {
     behind: Behind,

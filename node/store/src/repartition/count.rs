@@ -25,9 +25,6 @@ pub struct Estimate {
 
 impl Store {
     /// Estimates the size of the slots `[from, until)` in a database. It only reads, and needs no target.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn estimate_range(
         &self,
         database: &DatabaseName,
@@ -52,19 +49,13 @@ impl Store {
         Ok(total)
     }
 
-    /// Estimates the rows that a plan moves.
-    ///
-    /// # Errors
-    /// Any of the source.
+    /// Estimates the rows that a plan moves. It reads only the source.
     pub async fn estimate_rows(&self, plan: &Plan) -> Result<u64, StoreError> {
         let estimate = self.estimate_range(&plan.source, plan.from, plan.until).await?;
         Ok(estimate.rows)
     }
 
     /// Returns the rows copied so far by all coordinators, according to the target's checkpoints.
-    ///
-    /// # Errors
-    /// Any of the target.
     pub async fn copied_rows(&self, plan: &Plan) -> Result<u64, StoreError> {
         let moving = self.start_move(plan, Term(0));
         let checkpoints = moving.checkpoints().await?;

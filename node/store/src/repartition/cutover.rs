@@ -1,4 +1,4 @@
-//! The cut-over: `open` → `closing(n)` → `moved`, all in the source's fence row.
+//! The cutover: `open` → `closing(n)` → `moved`, all in the source's fence row.
 
 use tim_core::id::Slot;
 use tim_core::repartition::Done;
@@ -23,8 +23,8 @@ impl Move<'_> {
                         return Ok((transaction, Done::WindowClosed));
                     }
                     self.check_marked(&fence)?;
-                    // Its cut-over was given up since, by another node or by a later step of the coordinator. Moving
-                    // will be found impossible, and the next attempt has a number of its own.
+                    // Another node or a later step has aborted this attempt. Its `Move` step will fail, and the next
+                    // attempt has a new number.
                     if attempt < fence.closings {
                         return Ok((transaction, Done::Ok));
                     }
@@ -42,7 +42,7 @@ impl Move<'_> {
             .await
     }
 
-    /// `closing(attempt)` → `moved`, if nothing is left to be copied.
+    /// `closing(attempt)` → `moved`, if nothing is left to copy.
     pub(super) async fn move_source(&self, attempt: u64) -> Result<Done, StoreError> {
         self.source()?
             .transact(Access::Write, &move |mut transaction| {
@@ -76,7 +76,7 @@ impl Move<'_> {
             ..fence.clone()
         };
         if fence.from < plan.from {
-            // What does not move keeps its epoch: nobody who uses it notices.
+            // The slots that stay keep their epoch, so operations on them are not refused.
             let rest = Fence {
                 to: plan.from,
                 state: FenceState::Open,
@@ -91,7 +91,7 @@ impl Move<'_> {
         transaction.write_fence(&moved).await
     }
 
-    /// `closing(attempt)` → `open`. Says [`Done::Moved`] when it is too late for that.
+    /// `closing(attempt)` → `open`. Returns [`Done::Moved`] if the range has already moved.
     pub(super) async fn reopen(&self, attempt: u64) -> Result<Done, StoreError> {
         self.source()?
             .transact(Access::Write, &move |mut transaction| {
@@ -105,7 +105,7 @@ impl Move<'_> {
                             FenceState::Closing(number) if number == attempt => FenceState::Open,
                             other => other,
                         };
-                        // A `close` of this attempt that is still on its way comes too late from now on.
+                        // Rejects a delayed `close` of this attempt.
                         let closings = fence.closings.max(attempt + 1);
                         let open = Fence {
                             state,
@@ -128,11 +128,8 @@ impl Move<'_> {
 }
 
 impl Database {
-    /// Lets writes go on when a cut-over has kept them waiting for longer than its limit: any node may, so a dead
-    /// coordinator stops nobody. True when it was this very cut-over that was ended.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Aborts a cutover that has blocked writes for too long. Any node may call it, so a failed coordinator cannot
+    /// block them for good. Returns whether it aborted the attempt `number`.
     pub async fn reopen_closing(&self, slot: Slot, number: u64) -> Result<bool, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {

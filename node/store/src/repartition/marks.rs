@@ -7,7 +7,8 @@ use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState, Moving};
 
 impl Move<'_> {
-    /// Source: every writer notes its writes from now on. The fence is taken exclusively, so none is left that does not.
+    /// Source: makes all writers record their changes. The fence is taken exclusively, so no earlier writer is still
+    /// running.
     pub(super) async fn mark_source(&self) -> Result<Done, StoreError> {
         self.check_compatible().await?;
         // A leftover record with a high version would hide later changes of its row.
@@ -33,7 +34,7 @@ impl Move<'_> {
             .await
     }
 
-    /// Whether the source holds the range as the plan says and no other move is under way.
+    /// Checks that the source holds the range as planned, and that no other move is in progress.
     fn check_source(&self, fence: &Fence) -> Result<(), StoreError> {
         let plan = self.plan;
         let reason = if fence.epoch != plan.source_epoch || fence.to != plan.until {
@@ -83,7 +84,7 @@ impl Move<'_> {
         if !self.is_marked(&fence) {
             return Fence { term, ..fence };
         }
-        // After a rollback window the fence goes on recording how the range arrived.
+        // After a rollback window the fence keeps recording how the range arrived.
         let arrival = fence.moving.filter(|moving| moving.reverse);
         Fence {
             state: FenceState::Open,

@@ -10,10 +10,7 @@ use crate::store::{Database, Store};
 
 impl Store {
     /// Opens the target of a cutover or rollback that `source` has decided, so that no node has to wait for the
-    /// coordinator. Returns whether the range is now open there.
-    ///
-    /// # Errors
-    /// Any of the two databases.
+    /// coordinator. Returns whether the range is open there afterwards.
     pub async fn finish_move(&self, source: &DatabaseName, slot: Slot) -> Result<bool, StoreError> {
         let Some(fence) = self.database(source)?.fence_at(slot).await? else {
             return Ok(false);
@@ -26,7 +23,7 @@ impl Store {
 }
 
 impl Move<'_> {
-    /// Target: serves the range, once the source says `moved`.
+    /// Target: serves the range, once the source's fence is `moved`.
     pub(super) async fn open_target(&self) -> Result<Done, StoreError> {
         let Some(moved) = self.moved_fence().await? else {
             return Err(refuse(&self.plan.source, "the source has not moved the range"));
@@ -42,7 +39,7 @@ impl Move<'_> {
 }
 
 impl Database {
-    /// Opens the range of another database's `moved` fence. Returns whether it is now open here.
+    /// Opens the range of another database's `moved` fence. Returns whether it is open here afterwards.
     async fn take_over(&self, moved: &Fence) -> Result<bool, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {

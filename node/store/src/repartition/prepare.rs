@@ -170,8 +170,8 @@ impl Move<'_> {
 }
 
 impl Transaction {
-    /// Takes `from` to `until` out of a fence that was raised. What is left of it to the left and to the right goes on
-    /// pointing to where its slots went.
+    /// Cuts `[from, until)` out of a fence that is held exclusively. The remainders on both sides keep pointing to
+    /// their slots' new database.
     async fn carve(&mut self, fence: Fence, from: Slot, until: Slot) -> Result<(), StoreError> {
         if fence.to > until {
             let right = Fence {

@@ -28,10 +28,8 @@ struct Snapshot {
 }
 
 impl Store {
-    /// Returns the highest coordinator term in the fences.
-    ///
-    /// # Errors
-    /// Any of the map's databases. Other databases are skipped if they fail.
+    /// Returns the highest coordinator term in the fences. Fails if a database of the map fails; other databases are
+    /// skipped.
     pub async fn highest_term(&self, map: &PartitionMap) -> Result<Term, StoreError> {
         let fences = self.snapshot(map).await?.fences;
         Ok(fences
@@ -41,11 +39,11 @@ impl Store {
             .unwrap_or(Term(0)))
     }
 
-    /// Raises every fence to `term`. They then refuse all steps with a lower one.
+    /// Raises every fence to `term`. They then refuse all steps with a lower one. Safe to repeat.
     ///
     /// # Errors
-    /// Any of the map's databases, whose fences decide every cutover. Other databases are skipped if they fail. Some fences
-    /// may have been raised; repeating is safe.
+    /// A database of the map has failed; their fences decide every cutover. Other databases are skipped. Some fences
+    /// may have been raised.
     pub async fn raise_terms(&self, map: &PartitionMap, term: Term) -> Result<(), StoreError> {
         for name in map.databases() {
             self.database(name)?.raise_terms(term).await?;
@@ -59,10 +57,7 @@ impl Store {
     }
 
     /// Updates `state` so that a coordinator resumes from what the fences record. `map` is the map of the fences; it
-    /// replaces the state's map only if it is newer.
-    ///
-    /// # Errors
-    /// Any of the map's databases.
+    /// replaces the state's map only if it is newer. Fails if a database of the map fails.
     pub async fn reconcile(
         &self,
         mut state: ControlState,
@@ -204,7 +199,7 @@ impl Snapshot {
 
 impl Database {
     async fn raise_terms(&self, term: Term) -> Result<(), StoreError> {
-        // A cut-over that is in progress adds a fence, so read them again until all are raised.
+        // A cutover that is in progress adds a fence, so read them again until all are raised.
         for _ in 0..MAX_LOOKS {
             let mut fences = self.fences().await?;
             fences.retain(|fence| fence.term < term);

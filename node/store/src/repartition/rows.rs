@@ -1,4 +1,4 @@
-//! Reading a range's rows in key order, a bounded piece at a time.
+//! Reads a range's rows in key order, a bounded piece at a time.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::transaction::{Transaction, summary};
 /// Most rows in one piece.
 pub(super) const MAX_PIECE_ROWS: usize = 1_024;
 
-/// Most sealed bytes in one piece; a single larger row still makes a piece.
+/// The most encrypted bytes in one piece. A single larger row gets a piece of its own.
 pub(super) const MAX_PIECE_BYTES: u64 = 4 << 20;
 
 /// Slots `[from, until)`.
@@ -31,7 +31,8 @@ impl SlotRange {
     }
 }
 
-/// A place in the key order of a table: behind the row with this key. The slot comes first, as in the table.
+/// A position in a table's key order: after the row with this key, or at the start. The slot comes first, as in the
+/// table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Behind(pub(crate) Option<Row>);
 
@@ -39,7 +40,7 @@ pub(crate) struct Behind(pub(crate) Option<Row>);
 #[derive(Debug, Default)]
 pub(crate) struct Piece {
     pub(crate) rows: Vec<Row>,
-    /// Nothing came behind them when they were read.
+    /// No row followed them when they were read.
     pub(crate) last: bool,
 }
 
@@ -52,7 +53,7 @@ impl Piece {
 }
 
 impl Transaction {
-    /// Reads the next rows of a range behind a place.
+    /// Reads the next rows of a range after a position.
     pub(crate) async fn read_piece(
         &self,
         table: &'static Table,
@@ -282,8 +283,8 @@ fn key_parameter(keys: &[Row]) -> Value {
     rows.finish()
 }
 
-/// The condition "in the range and behind the place", in the form whose index the engine uses: MySQL does not search
-/// by comparing tuples, so there it is spelt out.
+/// Returns the condition for the rows of a range after a position, in a form that can use the index. MySQL uses no
+/// index for a comparison of tuples, so there it is expanded.
 pub(crate) fn condition(
     engine: Engine,
     table: &'static Table,
@@ -332,7 +333,7 @@ mod tests {
     use crate::schema::ACCOUNT_CONVERSATION;
 
     #[test]
-    fn a_place_in_the_key_order_is_spelt_out_for_mysql() {
+    fn key_comparison_is_expanded_for_mysql() {
         let range = SlotRange {
             from: Slot(5),
             until: Slot(9),

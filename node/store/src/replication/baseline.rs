@@ -63,9 +63,6 @@ pub struct RegisterPage {
 
 impl Database {
     /// Returns the conversation's own registers and those of its first members, or those of the members after a page.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn registers(
         &self,
         epoch: Epoch,
@@ -85,9 +82,6 @@ impl Database {
     }
 
     /// Returns the next parts of a conversation's baseline. It has none unless retention has deleted an event.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn baseline(
         &self,
         epoch: Epoch,

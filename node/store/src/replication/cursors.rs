@@ -1,4 +1,4 @@
-//! Translates delivery cursors to and from the form in which they travel between data centres.
+//! Translates delivery cursors to and from their wire form between data centres.
 
 use std::collections::HashMap;
 
@@ -19,27 +19,22 @@ use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// The sizes of the pages of one walk. A longer walk is abandoned and the cursor stays, so its device may see messages again.
-/// That happens only behind a long run of concurrent events, and ends when the device has confirmed both runs.
+/// The sizes of the pages of one scan. A longer scan is abandoned and the cursor stays, so its device may see messages
+/// again. That happens only behind a long run of concurrent events, and ends when the device has confirmed both runs.
 const WALK_PAGES: [usize; 6] = [16, 256, 1_024, 1_024, 1_024, 1_024];
 
 /// Names a delivery cursor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CursorId {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The account.
     pub account: AccountId,
-    /// The device class.
     pub class: DeviceClass,
 }
 
 /// A cursor from another data centre.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignCursor {
-    /// Its name.
     pub id: CursorId,
-    /// Its position.
     pub position: CursorPosition,
 }
 
@@ -58,10 +53,7 @@ enum Translated {
 }
 
 impl Database {
-    /// Returns cursors in the form in which they travel; `None` for one without a row.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns cursors in their wire form; `None` for one without a row.
     pub async fn cursor_positions(
         &self,
         cursors: &[(CursorId, Epoch)],
@@ -76,16 +68,13 @@ impl Database {
     }
 
     /// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names an event that is
-    /// not stored here. Only a cursor that moves becomes owed to the other peers, so relaying ends.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// not stored here. Only a cursor that moves becomes owed to the other peers, so relaying ends. Safe to repeat.
     pub async fn merge_cursors(
         &self,
         from: DataCenterNumber,
         cursors: &[(ForeignCursor, Epoch)],
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
-        // The walks take no locks. Their results stay valid, because logs only grow and cursors only advance.
+        // The scans take no locks. Their results stay valid, because logs only grow and cursors only advance.
         let translated = self
             .transact(Access::Read, &move |mut transaction| {
                 Box::pin(async move {

@@ -60,9 +60,6 @@ impl DigestPage {
 
 impl Database {
     /// Reads the digests of whole slots from `from` on: about `limit` at most, and none beyond `until` or the partition.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn digests(
         &self,
         epoch: Epoch,
@@ -93,9 +90,6 @@ impl Database {
     }
 
     /// Returns how many of a peer's digests, from the first on, have arrived here. Stops at the end of the first's partition.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn count_arrived(
         &self,
         epoch: Epoch,

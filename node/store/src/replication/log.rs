@@ -78,9 +78,6 @@ type Selected<'a> = (usize, &'a Log, u64);
 impl Database {
     /// Reads the first events of each range: at most 1,024 in all, and about `max_bytes`. The first event is always read.
     /// With federation, each submission's body is the event's encoded [`tim_federation::Transfer`].
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn read_logs(
         &self,
         ranges: &[(LogRange, Epoch)],
@@ -96,9 +93,6 @@ impl Database {
     }
 
     /// Returns for each conversation whether all of the events are stored or were deleted by retention.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn has_events(
         &self,
         wanted: &[((ConversationId, Vec<EventRef>), Epoch)],

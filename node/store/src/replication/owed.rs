@@ -47,7 +47,7 @@ impl From<DataCenterNumber> for OwedPeer {
     }
 }
 
-/// The thing that is owed. It is stored with postcard, so variants are only added at the end.
+/// The subject of an owed row. It is stored with postcard, so variants are only appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
     /// The events of a conversation.
@@ -56,14 +56,13 @@ pub enum Subject {
     Cursor(CursorId),
     /// An account's record. A deleted account has no ID, so it is named by its row.
     Account {
-        /// Its slot.
         slot: Slot,
         /// Its keyed ID, which is the same in all data centres.
         key: [u8; 16],
     },
     /// An account's read position and preferences in a conversation.
     MemberState(MemberStateId),
-    /// Asks [`OwedPeer::Router`] to offer a conversation to one cluster, or to the usual ones, without a new event.
+    /// Makes [`OwedPeer::Router`] offer a conversation to one cluster, or to the usual ones, without a new event.
     Offer(ConversationId, Option<ClusterId>),
     /// A mailbox's state and entries.
     Mailbox(MailboxId),
@@ -97,9 +96,8 @@ impl OwedKind {
 /// An owed row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owed {
-    /// The thing that is owed.
     pub subject: Subject,
-    /// The first owed entry of a conversation. 0 asks for a baseline and the whole log.
+    /// The first owed entry of a conversation. 0 stands for a baseline and the whole log.
     pub first: Seq,
     /// The last owed entry of a conversation.
     pub last: Seq,

@@ -43,7 +43,6 @@ const PROOFS_SEARCHED: usize = 64;
 /// The extent of a signed log.
 #[derive(Debug, Clone)]
 pub struct SignedLog {
-    /// The conversation.
     pub name: Conversation,
     /// Its newest entry.
     pub head: Seq,
@@ -106,9 +105,6 @@ impl Database {
     }
 
     /// Returns the extent of each conversation's log, or `None` if it has no signed event.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn signed_logs(
         &self,
         conversations: &[(ConversationId, Epoch)],
@@ -309,7 +305,7 @@ impl Transaction {
         }
     }
 
-    /// Deletes the next piece of a conversation's signed events.
+    /// Deletes the next page of a conversation's signed events.
     pub(crate) async fn delete_signed_events(
         &self,
         conversation: &ConversationId,

@@ -87,7 +87,6 @@ impl Stage {
 /// Where a page begins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// The stage.
     pub stage: Stage,
     /// The first slot that is not completely copied in this stage.
     pub slot: Slot,

@@ -77,7 +77,7 @@ impl Key {
     }
 }
 
-/// What a transaction adds to the usage of conversations.
+/// A transaction's changes to the usage of conversations.
 #[derive(Debug, Default)]
 pub(crate) struct UsageChanges(BTreeMap<(Slot, RowKey, Payer), i64>);
 
@@ -103,9 +103,6 @@ impl UsageChanges {
 
 impl Database {
     /// Reads the usage of whole slots from `from` on, but none beyond the partition. A damaged row has no payer.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn remote_usage(&self, epoch: Epoch, from: Slot) -> Result<UsagePage, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -117,9 +114,6 @@ impl Database {
     }
 
     /// Returns the bytes that are charged for each record. They must have the same slot.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn charges(&self, epoch: Epoch, records: &[RemoteRecord]) -> Result<Vec<u64>, StoreError> {
         let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
         let keys = &Vec::from_iter(records.iter().map(|record| self.record_key(record).cells()));
@@ -136,10 +130,7 @@ impl Database {
         .await
     }
 
-    /// Sets the payer and the size of each record. They must have the same slot.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// Sets the payer and the size of each record. They must have the same slot. Safe to repeat.
     pub async fn set_charges(
         &self,
         epoch: Epoch,
@@ -161,9 +152,6 @@ impl Database {
     }
 
     /// Returns the conversations from slot `from` on whose older events are not counted yet, and the slot to continue at.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn uncounted_conversations(
         &self,
         epoch: Epoch,
@@ -191,10 +179,7 @@ impl Database {
     }
 
     /// Charges a piece of a conversation's uncounted events to their origins, except those of the `hosted` senders. Returns `after`
-    /// for the next call, or `None` at the end. Every node must have stopped writing uncounted events.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    /// for the next call, or `None` at the end. Every node must have stopped writing uncounted events. Safe to repeat.
     pub async fn count_older_events(
         &self,
         epoch: Epoch,

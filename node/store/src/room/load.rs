@@ -1,4 +1,4 @@
-//! Reading rooms: who is in them, what an account is to them.
+//! Reads of rooms, their members and the standings of accounts.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{QuietRuns, Room, RoomMember, Standing};
@@ -19,18 +19,17 @@ use crate::transaction::{Transaction, summary};
 /// Rows that one query of a room's accounts reads.
 const PAGE_ROWS: usize = 5_000;
 
-/// What an account is to a room.
+/// Selects an account's standing in a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StandingQuery {
     /// The room's conversation.
     pub conversation: ConversationId,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub epoch: Epoch,
-    /// The account.
     pub account: AccountId,
 }
 
-/// The columns of key rows that look for accounts of rooms.
+/// The columns of key rows that select room members.
 const BY_MEMBER: [KeyColumn; 4] = [
     KeyColumn::Number("place"),
     KeyColumn::Number("slot"),
@@ -39,10 +38,7 @@ const BY_MEMBER: [KeyColumn; 4] = [
 ];
 
 impl Database {
-    /// The accounts that are one of `standings` to a room, page by page: as many as there are.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns all accounts that have one of `standings` in a room. It reads them page by page.
     pub async fn room_accounts(
         &self,
         conversation: &ConversationId,
@@ -54,9 +50,6 @@ impl Database {
     }
 
     /// Returns the rows of all accounts that have, or had, a relation to a room.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn room_members(
         &self,
         conversation: &ConversationId,
@@ -96,10 +89,7 @@ impl Database {
         }
     }
 
-    /// Where the entries of a room are news to others than an account; nothing is known of a conversation that is no room.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
+    /// Returns the runs of a room's entries that are invisible to an account. A direct conversation has none.
     pub async fn quiet_runs(
         &self,
         conversation: &ConversationId,
@@ -118,10 +108,7 @@ impl Database {
         .await
     }
 
-    /// What accounts are to rooms, for many at once; nothing where they have nothing to do with each other.
-    ///
-    /// # Errors
-    /// Any of the database.
+    /// Returns the member row for each query, or `None` if the account has none in that room.
     pub async fn standings(
         &self,
         queries: &[StandingQuery],
@@ -159,7 +146,7 @@ impl Transaction {
         let values = vec![
             (placement::slot(&id.0).0 as i32).into(),
             conversation.to_vec().into(),
-            // Before the first: no key is empty.
+            // The empty key precedes all others.
             behind.map_or_else(Vec::new, |key| key.to_vec()).into(),
         ];
         let what = summary("SELECT", ROOM_MEMBER.name);
@@ -173,7 +160,8 @@ impl Transaction {
             .collect()
     }
 
-    /// Where the entries of a room are news to others than an account, or, without one, no messages; once its fence is taken.
+    /// Returns the runs of a room's entries that are invisible to `account` or, without one, hold no message. The
+    /// caller holds the fence.
     pub(crate) async fn quiet_runs(
         &self,
         id: &ConversationId,
@@ -218,7 +206,7 @@ impl Transaction {
         Ok(found)
     }
 
-    /// The rows of accounts of rooms by key rows of place, slot, conversation and account.
+    /// Reads room members by key rows of [`BY_MEMBER`].
     pub(crate) async fn members_by(
         &self,
         keys: KeyRows,
@@ -254,7 +242,7 @@ impl Transaction {
             .collect()
     }
 
-    /// The rooms of conversations, by key rows of [`BY_CONVERSATION`].
+    /// Reads rooms by key rows of [`BY_CONVERSATION`].
     pub(crate) async fn rooms_by(
         &self,
         keys: KeyRows,

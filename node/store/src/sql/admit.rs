@@ -1,6 +1,4 @@
-//! Which items of a call the fences admit.
-//!
-//! What a fence refuses is answered so; the rest of the call goes on.
+//! Checks each item of a call against its fence. A refusal affects only that item.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::FenceRefusal;
@@ -16,27 +14,27 @@ use crate::statement::{KeyColumn, KeyRows};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
-/// What one item of a call got: its answer, or the fence's refusal.
+/// The result for one item of a call, or the fence's refusal.
 pub type Admitted<T> = Result<T, FenceRefusal>;
 
-/// The columns of key rows that look for conversations.
+/// The columns of key rows that select conversations.
 pub(crate) const BY_CONVERSATION: [KeyColumn; 3] = [
     KeyColumn::Number("place"),
     KeyColumn::Number("slot"),
     KeyColumn::Bytes("conversation"),
 ];
 
-/// The columns of key rows that look for accounts.
+/// The columns of key rows that select accounts.
 pub(crate) const BY_ACCOUNT: [KeyColumn; 3] = [
     KeyColumn::Number("place"),
     KeyColumn::Number("slot"),
     KeyColumn::Bytes("account"),
 ];
 
-/// One of many rows that a call looks for.
+/// One of the rows that a call looks up.
 pub(crate) struct Wanted<const N: usize> {
     pub(crate) slot: Slot,
-    /// Epoch of its range, as the caller believes.
+    /// The expected epoch of its range.
     pub(crate) epoch: Epoch,
     pub(crate) keys: [RowKey; N],
 }
@@ -53,7 +51,7 @@ impl Database {
 }
 
 impl Transaction {
-    /// Takes the fence of one id; its refusal is an error.
+    /// Takes the fence of one ID. A refusal is an error.
     pub(crate) async fn admit_one(
         &mut self,
         id: &[u8],
@@ -72,8 +70,8 @@ impl Transaction {
         }
     }
 
-    /// Takes the fences of many rows for reading and runs a query over key rows of `place`, `slot` and the keys: the rows that
-    /// were found of those that are admitted, and one answer each, which is the default until a row says otherwise.
+    /// Takes the fences of many rows for reading, and runs a query over key rows of `place`, `slot` and the keys.
+    /// Returns the rows found for the admitted items, and one default result per item for the caller to fill in.
     pub(crate) async fn admit_each<T: Default, const N: usize>(
         &mut self,
         wanted: &[Wanted<N>],

@@ -17,7 +17,7 @@ fn types(kind: Kind) -> (&'static str, ArrayType) {
 
 /// Returns a query that yields the rows, in order. It takes the parameters of [`values`].
 ///
-/// The subqueries hide the arrays' lengths from the planner, which would otherwise plan every small batch anew.
+/// The subqueries hide the arrays' lengths from the planner, which would otherwise replan every small batch.
 pub(crate) fn select(columns: &[Column]) -> String {
     let list = |item: fn(&Column) -> String| columns.iter().map(item).collect::<Vec<_>>().join(", ");
     format!(

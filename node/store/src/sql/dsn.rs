@@ -1,8 +1,8 @@
-//! The address of a database as a user writes it, and the form of it that may be shown.
+//! Parses DSNs, and redacts them for display.
 //!
-//! Known are `sqlite:PATH` and `sqlite://PATH`, `postgres://` and `postgresql://`, `mysql://` and `mariadb://`.
-//! A DSN may hold a password, so nothing here ever repeats one: errors and [`Dsn::shown`] carry a form in which the
-//! password is hidden, also when the rest could not be understood. Every parameter is either honoured or rejected.
+//! The schemes are `sqlite:PATH` and `sqlite://PATH`, `postgres://` and `postgresql://`, `mysql://` and `mariadb://`.
+//! Errors and [`Dsn::shown`] hide the password, even if the DSN is malformed. Every parameter is either honoured or
+//! rejected.
 
 mod mysql;
 mod postgres;
@@ -16,20 +16,20 @@ use std::time::Duration;
 use sqlx::mysql::MySqlConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 
-/// The schemes that are understood, as error messages list them.
+/// The supported schemes, as error messages list them.
 pub const KNOWN_SCHEMES: &str = "sqlite, postgres, postgresql, mysql, mariadb";
 
 /// Longest connect timeout that a DSN may set, in seconds.
 const CONNECT_TIMEOUT_MAX: u32 = 600;
 
-/// The family of engines a DSN addresses.
+/// A family of database engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Engine {
     /// A SQLite file on this machine.
     Sqlite,
     /// PostgreSQL. Known products that only speak its protocol are refused when connected.
     Postgres,
-    /// MySQL or MariaDB; which of the two is seen when connected.
+    /// MySQL or MariaDB. The handshake distinguishes them.
     MySql,
 }
 
@@ -45,7 +45,7 @@ impl Engine {
     }
 }
 
-/// Why a DSN cannot be used. Nothing was changed; the same DSN fails again.
+/// Why a DSN is invalid. Retrying does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadDsn {
     /// The part before the first colon is not a known scheme.
@@ -54,17 +54,17 @@ pub enum BadDsn {
         /// The DSN without its password.
         shown: String,
     },
-    /// The scheme is known, the rest is not understood.
+    /// The scheme is known, but the rest is invalid.
     #[error("\"{shown}\": {reason}")]
     Malformed {
         /// The DSN without its password.
         shown: String,
-        /// What is wrong with it, without values that could be secret.
+        /// The problem, without values that could be secret.
         reason: String,
     },
 }
 
-/// A parsed address of a database.
+/// A parsed DSN.
 #[derive(Clone)]
 pub struct Dsn {
     shown: String,
@@ -73,7 +73,7 @@ pub struct Dsn {
     pub(crate) target: Target,
 }
 
-/// What the pools are opened with.
+/// The connection target of a DSN.
 #[derive(Clone)]
 pub(crate) enum Target {
     Sqlite(PathBuf),
@@ -151,19 +151,18 @@ impl fmt::Debug for Server {
 }
 
 impl Dsn {
-    /// The family of engines.
     #[must_use]
     pub fn engine(&self) -> Engine {
         self.engine
     }
 
-    /// The DSN with its password hidden.
+    /// Returns the DSN with its password hidden.
     #[must_use]
     pub fn shown(&self) -> &str {
         &self.shown
     }
 
-    /// Where it is: `host:port` for each host, or the path of the socket or file.
+    /// Returns the location: `host:port` for each host, or the path of the socket or file.
     #[must_use]
     pub fn place(&self) -> &str {
         &self.place
@@ -218,7 +217,7 @@ impl FromStr for Dsn {
 
 const NO_DATABASE: &str = "missing database name, expected scheme://user@host:port/DATABASE";
 
-/// `sqlite:PATH` or `sqlite://PATH`, an absolute or relative path without parameters.
+/// Parses `sqlite:PATH` or `sqlite://PATH`, with an absolute or relative path and no parameters.
 fn sqlite_path(text: &str) -> Result<PathBuf, &'static str> {
     let rest = text.trim_start_matches("sqlite:");
     let path = rest.strip_prefix("//").unwrap_or(rest);
@@ -236,7 +235,7 @@ fn sqlite_path(text: &str) -> Result<PathBuf, &'static str> {
 
 /// Hides the password and all parameters, any of which may be a secret under another name.
 ///
-/// Works on text that is no URL, since a DSN with a typing error holds a password as well.
+/// It accepts any text, because a mistyped DSN also holds a password.
 #[must_use]
 pub fn hide_password(text: &str) -> String {
     // These start the parameters of a URL, a JDBC string or a list of keywords.

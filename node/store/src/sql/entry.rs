@@ -1,4 +1,4 @@
-//! Entries in their stored form: what is in columns, and what is sealed.
+//! The stored form of entries: plain columns and an encrypted part.
 
 use std::sync::atomic::Ordering;
 
@@ -16,13 +16,13 @@ use crate::schema::MESSAGE;
 use crate::seal::{MAX_SEALED_BYTES, Place};
 use crate::store::{Database, MergeEdit, Store};
 
-/// What is sealed with a body takes at most this much: the sender, its device, the client's id, the content's hash.
+/// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content hash.
 const BESIDE_BODY_BYTES: usize = 1_024;
 
-/// The largest body of a message that a database takes.
+/// The largest message body that a database accepts.
 pub const MAX_BODY_BYTES: usize = MAX_SEALED_BYTES - BESIDE_BODY_BYTES;
 
-/// What of an entry nobody reads without the storage key. The `mid` of an event follows it.
+/// The encrypted part of an entry. The `mid` of an event follows it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Secret<'a> {
     sender: &'a str,
@@ -61,11 +61,11 @@ impl StoredEntry {
     }
 }
 
-/// An entry and what a retry is recognised by.
+/// A decrypted entry, with the hash that identifies its retries.
 struct Opened {
     entry: Entry,
     content_hash: ContentHash,
-    /// Set if a newer version wrote the row. `entry` is then a placeholder that keeps its place and is shown to nobody.
+    /// Set if a newer version wrote the row. `entry` is then an invisible placeholder that keeps its position.
     too_new: Option<StoreError>,
 }
 
@@ -77,7 +77,7 @@ impl Store {
 }
 
 impl Database {
-    /// Seals what is secret of a submission, bound to its conversation and message key.
+    /// Encrypts a submission, bound to its conversation and message key.
     pub(crate) fn seal_entry(
         &self,
         conversation: &RowKey,
@@ -94,7 +94,7 @@ impl Database {
         self.encrypt(place(&[conversation, &submission.key.0]), &secret)
     }
 
-    /// Seals what is secret of a decided entry: of a room, who is told is known only then.
+    /// Encrypts an entry after the decision. Only then is the audience of a room's entry known.
     pub(crate) fn seal_decided(
         &self,
         conversation: &RowKey,
@@ -164,7 +164,7 @@ impl Database {
             .map_or(Ok((opened.entry, opened.content_hash)), Err)
     }
 
-    /// Reads of an entry what decides whether a submission is it.
+    /// Decodes the fields of an entry that show whether a submission duplicates it.
     pub(crate) fn known_entry(
         &self,
         conversation: &RowKey,
@@ -177,7 +177,7 @@ impl Database {
         Ok(KnownEntry::of(&entry, content_hash))
     }
 
-    /// What decides whether an entry may be erased, and the entry.
+    /// Decodes an entry, with the fields that decide whether it may be erased.
     pub(crate) fn erasable(
         &self,
         conversation: &RowKey,

@@ -1,4 +1,4 @@
-//! What can go wrong at a database, and what the caller may do about it.
+//! The store's errors, and how a caller may react to each.
 
 mod driver;
 
@@ -15,129 +15,104 @@ pub(crate) use driver::Fault;
 /// Whether a failed operation may have changed the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Changed {
-    /// Nothing was changed.
     No,
-    /// The outcome is unknown until the database has been asked.
+    /// The outcome is unknown until the caller reads the database.
     Perhaps,
 }
 
-/// Whether trying the same again makes sense.
+/// When a retry of the same call may succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// It may work a moment later.
+    /// After a short backoff.
     Soon,
-    /// Only after the caller has taken a newer map or another term.
+    /// After the caller has adopted a newer map or term.
     AfterNews,
-    /// Not before somebody changed something.
+    /// After an administrator has fixed the cause.
     AfterRemedy,
 }
 
-/// A failed operation at a database.
+/// A failed database operation.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The DSN cannot be used. Nothing changed; the same DSN fails again.
+    /// The DSN is invalid. Nothing changed; needs action.
     #[error("database {database}: {source}")]
     BadDsn {
-        /// The database's name in the specification.
         database: DatabaseName,
-        /// What is wrong.
         #[source]
         source: BadDsn,
     },
-    /// No database of that name was opened. Nothing changed; a newer map or configuration may know it.
+    /// No database of that name was opened. Nothing changed; retry with a newer map or configuration.
     #[error("database {database} is not configured")]
-    UnknownDatabase {
-        /// The name asked for.
-        database: DatabaseName,
-    },
-    /// The database does not answer, or the connection broke before the commit. Nothing changed; retry.
+    UnknownDatabase { database: DatabaseName },
+    /// The database is unreachable, or the connection broke before the commit. Nothing changed; retry.
     #[error("database {database} ({place}) is unreachable: {reason}")]
     Unreachable {
-        /// The database's name.
         database: DatabaseName,
         /// Host and port, or the file.
         place: String,
-        /// What the driver said.
         reason: DriverError,
     },
-    /// The database took longer than the limit. Nothing changed; retry.
+    /// The operation timed out. Nothing changed; retry.
     #[error("database {database} timed out: {reason}")]
     Timeout {
-        /// The database's name.
         database: DatabaseName,
-        /// Which wait it was.
         reason: DriverError,
     },
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
     #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
-    Contention {
-        /// The database's name.
-        database: DatabaseName,
-        /// How often it was tried.
-        attempts: u32,
-    },
-    /// The connection broke while the commit was under way. Perhaps changed; look before saying anything.
+    Contention { database: DatabaseName, attempts: u32 },
+    /// The connection broke during the commit, which may have succeeded. Read the state before reporting an outcome.
     #[error("database {database}: the outcome of a commit is unknown: {reason}")]
     CommitInDoubt {
-        /// The database's name.
         database: DatabaseName,
-        /// What the driver said.
         reason: DriverError,
     },
     /// An earlier commit is still waiting on the server, usually for a synchronous standby. Nothing changed; retry.
     #[error("database {database}: {reason}")]
     CommitStalled {
-        /// The database's name.
         database: DatabaseName,
-        /// What the commit waits for.
+        /// The event that the commit waits for.
         reason: DriverError,
     },
-    /// The server speaks the protocol of a supported engine, but has other semantics. Nothing changed; it stays so.
+    /// The server speaks the protocol of a supported engine, but has other semantics. Nothing changed; needs action.
     #[error("database {database} ({place}) is not supported: {reason}")]
     UnsupportedServer {
-        /// The database's name.
         database: DatabaseName,
         /// Host and port.
         place: String,
         /// The product and what it lacks.
         reason: DriverError,
     },
-    /// The database refuses the user, or the user lacks a right. Nothing changed; retry after a remedy.
+    /// The login was refused, or the user lacks a privilege. Nothing changed; retry once it is granted.
     #[error("database {database} ({place}) denied access: {reason}")]
     AccessDenied {
-        /// The database's name.
         database: DatabaseName,
         /// Host and port, or the file.
         place: String,
-        /// What the driver said.
         reason: DriverError,
     },
     /// The server is a standby or in read-only mode. Nothing changed; its connections were closed; retry.
     #[error("database {database} ({place}) does not accept writes: {reason}")]
     ReadOnly {
-        /// The database's name.
         database: DatabaseName,
         /// Host and port.
         place: String,
-        /// What the driver said.
         reason: DriverError,
     },
-    /// The database has no space left. Nothing changed; reads go on.
+    /// The database has no space left. Nothing changed; reads still work.
     #[error("database {database} ({place}): no space left")]
     DiskFull {
-        /// The database's name.
         database: DatabaseName,
         /// Host and port, or the file.
         place: String,
     },
-    /// The database is bound to another cluster. Nothing changed; it stays so.
+    /// The database is bound to another cluster. Nothing changed; needs action.
     #[error("database {database} belongs to cluster {bound_to}, this is cluster {cluster}")]
     ForeignCluster {
-        /// The database's name here.
         database: DatabaseName,
-        /// The cluster id in the database.
+        /// The cluster ID in the database.
         bound_to: String,
-        /// Our cluster id.
+        /// This node's cluster ID.
         cluster: String,
     },
     /// The database is bound to this cluster under another name: two DSNs lead to one database. Nothing changed.
@@ -148,16 +123,12 @@ pub enum StoreError {
         /// The name in the database.
         bound_to: String,
     },
-    /// A restore is writing to the database, or was interrupted. Nothing changed; it stays so until a restore completes.
+    /// A restore is writing to the database, or was interrupted. Nothing changed; a restore must complete first.
     #[error("database {database} holds an unfinished restore")]
-    RestoreUnfinished {
-        /// The database's name.
-        database: DatabaseName,
-    },
-    /// The schema needs a newer node. Nothing changed; it stays so for this version.
+    RestoreUnfinished { database: DatabaseName },
+    /// The schema needs a newer node. Nothing changed; needs an upgrade.
     #[error("database {database} requires schema version {needed} or newer; this node supports {known}")]
     SchemaTooNew {
-        /// The database's name.
         database: DatabaseName,
         /// The lowest version that may use it.
         needed: i64,
@@ -170,7 +141,6 @@ pub enum StoreError {
         FeatureLevel::SUPPORTED
     )]
     LevelTooHigh {
-        /// The database's name.
         database: DatabaseName,
         /// The lowest level that may use it.
         required: FeatureLevel,
@@ -178,103 +148,83 @@ pub enum StoreError {
     /// A row was written by a newer version. Nothing changed.
     #[error("database {database}: a row in {table} has {property} {value}, which this version cannot read")]
     RowTooNew {
-        /// The database's name.
         database: DatabaseName,
-        /// The table.
         table: &'static str,
         /// What is unknown: the feature level or the entry kind.
         property: &'static str,
         /// Its number.
         value: i16,
     },
-    /// The database was sealed with another storage key. Nothing changed; it stays so.
+    /// The database was encrypted with another storage key. Nothing changed; needs action.
     #[error("database {database} is encrypted with a different storage key")]
-    WrongStorageKey {
-        /// The database's name.
-        database: DatabaseName,
-    },
+    WrongStorageKey { database: DatabaseName },
     /// The database was rotated to a key that this node's ring lacks. Nothing changed; retry once the ring has it.
     #[error(
         "database {database} requires storage key {generation}, which is not on line {generation} of this node's key file"
     )]
     StorageKeyMissing {
-        /// The database's name.
         database: DatabaseName,
         /// The key's position in the ring, from 1.
         generation: u32,
     },
-    /// Rows may have a key that this node has retired. Nothing changed; it stays so.
+    /// Rows may have a key that this node has retired. Nothing changed; needs action.
     #[error(
         "database {database} still uses storage key {generation}; set trust.retired_storage_keys below {generation} until its rotation is complete"
     )]
     StorageKeyRetired {
-        /// The database's name.
         database: DatabaseName,
         /// The key's position in the ring, from 1.
         generation: u32,
     },
-    /// The accounts in the database have their ids by another rule than this node makes them. Nothing changed; it stays so.
+    /// The stored account IDs derive from another rule than this node's. Nothing changed; needs action.
     #[error(
         "the account IDs in database {database} were created with different settings: accounts.ids, salt, seed or mask_seed was changed"
     )]
-    OtherAccountIds {
-        /// The database's name.
-        database: DatabaseName,
-    },
-    /// A row could not be opened or understood: damaged, or moved to where it does not belong. Nothing changed.
+    OtherAccountIds { database: DatabaseName },
+    /// A row cannot be decrypted or decoded: it is damaged, or was copied from another row. Nothing changed.
     #[error("database {database}: corrupt row in {table} ({reason})")]
     DamagedRow {
-        /// The database's name.
         database: DatabaseName,
         /// The table, never a key or a value.
         table: &'static str,
-        /// What was seen.
         reason: &'static str,
     },
-    /// Something is larger than the store takes. Nothing changed; the same thing fails again.
+    /// A value exceeds the store's size limit. Nothing changed; retrying does not help.
     #[error("database {database}: a row of {bytes} bytes in {table} exceeds the limit of {limit}")]
     TooLarge {
-        /// The database's name.
         database: DatabaseName,
-        /// Where it should have gone.
         table: &'static str,
-        /// Its size.
         bytes: usize,
-        /// The limit.
         limit: usize,
     },
-    /// The fence does not agree with what the caller believes. Nothing changed; take the newer map first.
+    /// A fence refused the operation: the caller's epoch is stale, or the range is closing or has moved. Nothing
+    /// changed; retry with a newer map.
     #[error("database {database}: the fence rejected access to slot {slot}")]
     FenceRefused {
-        /// The database's name.
         database: DatabaseName,
         /// A slot that was refused.
         slot: Slot,
-        /// What the fence says.
         refused: FenceRefusal,
     },
     /// A step of a repartition came from a coordinator that has been replaced. Nothing changed.
     #[error("database {database} is at term {seen} and rejected a step with stale term {term}")]
     StaleTerm {
-        /// The database's name.
         database: DatabaseName,
         /// The highest term seen.
         seen: Term,
         /// The term of the step.
         term: Term,
     },
-    /// A step of a repartition does not fit what the fence says. Nothing changed; look at the states first.
+    /// A step of a repartition does not match the state of the fence. Nothing changed; read the fences before retrying.
     #[error("database {database}: {reason}")]
     StepRefused {
-        /// The database's name.
         database: DatabaseName,
-        /// Which condition failed.
+        /// The condition that failed.
         reason: &'static str,
     },
-    /// A database holds something that this version cannot move. Nothing changed; it stays so for this version.
+    /// A database holds something that this version cannot move. Nothing changed; needs action.
     #[error("database {database} has {found}, which this node does not know")]
     UnknownSchema {
-        /// The database's name.
         database: DatabaseName,
         /// The migration, table, column or record.
         found: String,
@@ -287,7 +237,7 @@ pub enum StoreError {
         /// The name of the backfill.
         migration: String,
     },
-    /// The target of a repartition has foreign data in the range. Nothing changed; it stays so.
+    /// The target of a repartition has foreign data in the range. Nothing changed; needs action.
     #[error("database {database} already has {found} in the range")]
     TargetNotEmpty {
         /// The target.
@@ -295,16 +245,13 @@ pub enum StoreError {
         /// The fence, or the table that has rows.
         found: String,
     },
-    /// A repartition cannot decode or decrypt a row. Nothing changed; it stays so until the row is fixed.
+    /// A repartition cannot decode or decrypt a row. Nothing changed; the row must be repaired.
     #[error("database {database}: corrupt row in {table} ({reason}) at {key}")]
     CorruptRow {
-        /// The database's name.
         database: DatabaseName,
-        /// The table.
         table: &'static str,
         /// The primary key, which holds only numbers and keyed hashes.
         key: String,
-        /// What is wrong.
         reason: &'static str,
     },
     /// A database error that has its own code and remedy when it interrupts a repartition.
@@ -315,18 +262,16 @@ pub enum StoreError {
         /// The database error, which decides whether to retry.
         error: Box<StoreError>,
     },
-    /// Anything else the engine refused. Nothing changed, as the transaction was rolled back.
+    /// Any other error of the engine. Nothing changed, because the transaction was rolled back.
     #[error("database {database} rejected a statement: {reason}")]
     Engine {
-        /// The database's name.
         database: DatabaseName,
-        /// What the driver said.
         reason: DriverError,
     },
 }
 
 impl StoreError {
-    /// Whether the database may have been changed.
+    /// Returns whether the database may have been changed.
     #[must_use]
     pub fn changed(&self) -> Changed {
         match self {
@@ -336,7 +281,7 @@ impl StoreError {
         }
     }
 
-    /// Whether the same call may work later.
+    /// Returns when the same call may succeed.
     #[must_use]
     pub fn retry(&self) -> Retry {
         match self {
@@ -375,7 +320,7 @@ impl StoreError {
         }
     }
 
-    /// The entry of the catalogue.
+    /// Returns the entry in the error catalogue.
     #[must_use]
     pub fn cause(&self) -> &'static Cause {
         match self {
@@ -415,7 +360,7 @@ impl StoreError {
         }
     }
 
-    /// What a user is shown; never a value out of a statement.
+    /// Returns the report for users. It never contains a statement's values.
     #[must_use]
     pub fn report(&self) -> Report {
         let report = Report::new(self.cause(), self.to_string());

@@ -1,7 +1,7 @@
-//! The plans that an engine makes for our statements; only with the feature `explain`, for the test that none of
-//! the hot ones reads a whole table.
+//! Records the query plans of statements, for the test that forbids table scans on the hot path. Needs the feature
+//! `explain`.
 //!
-//! A plan is asked for with the statement's own values, in the statement's own transaction, before it runs.
+//! Each statement is explained before it runs, with its own parameters and in its own transaction.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use crate::error::{DriverError, StoreError};
 use crate::store::Database;
 use crate::transaction::Summary;
 
-/// The alias of key rows, and what they are unpacked by: made for the statement, and read whole.
+/// The aliases of key rows and of their unpacking function. They are parameters, so scanning them is fine.
 const KEY_ROWS: [&str; 2] = ["k", "j"];
 
 /// One statement and its plan.
@@ -21,15 +21,15 @@ const KEY_ROWS: [&str; 2] = ["k", "j"];
 pub struct Explained {
     /// Operation and table, as in spans.
     pub summary: String,
-    /// The text as it is sent.
+    /// The SQL text.
     pub text: String,
-    /// The plan in the engine's own words.
+    /// The plan as the engine prints it.
     pub plan: Vec<String>,
-    /// Tables (or their aliases) of which every row is read.
+    /// The tables, or their aliases, that are scanned in full.
     pub reads_all_of: Vec<String>,
 }
 
-/// What was explained so far, by text; nothing while nobody has asked for it.
+/// The recorded plans by SQL text; `None` until recording is turned on.
 #[derive(Debug, Default)]
 pub(crate) struct Plans(Mutex<Option<BTreeMap<String, Explained>>>);
 
@@ -38,7 +38,8 @@ impl Plans {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the statement is one to be explained now: each text once, and no INSERT, whose plan says nothing.
+    /// Returns whether to explain a statement. Each text is explained once, and an INSERT never, because its plan is
+    /// trivial.
     fn wants(&self, summary: Summary, text: &str) -> bool {
         matches!(summary.operation, "SELECT" | "UPDATE" | "DELETE")
             && self
@@ -49,12 +50,12 @@ impl Plans {
 }
 
 impl Database {
-    /// Explains from now on every statement that is sent.
+    /// Starts recording the plan of every statement.
     pub fn explain_from_now_on(&self) {
         self.plans().lock().get_or_insert_default();
     }
 
-    /// What was explained, in order of summary and text.
+    /// Returns the recorded plans, sorted by summary and text.
     #[must_use]
     pub fn explained(&self) -> Vec<Explained> {
         let lock = self.plans().lock();
@@ -67,7 +68,7 @@ impl Database {
         all
     }
 
-    /// Asks for the plan of one statement, if it is wanted.
+    /// Records the plan of one statement, if [`Plans::wants`] it.
     pub(crate) async fn explain<A>(
         &self,
         summary: Summary,

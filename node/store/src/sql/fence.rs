@@ -1,8 +1,8 @@
-//! The fence: the row in a database that says who may use a range of slots, and how transactions respect it.
+//! Fences. A fence is the row that records the epoch and state of a range of slots in a database.
 //!
-//! Every transaction takes the fences of its slots first, shared and until its end, in key order, and reads them only
-//! once they are held; what they say must agree with what the caller believes. Raising a fence takes it exclusively, so
-//! after it no transaction that saw the old state is under way.
+//! Every transaction first takes the fences of its slots in shared mode and key order, and holds them until it ends. It
+//! reads them only once they are held, and compares them with the caller's epoch. Changing, or *raising*, a fence takes
+//! it exclusively, so afterwards no transaction that saw the old state is still running.
 //!
 //! | engine | shared | exclusive |
 //! |---|---|---|
@@ -25,27 +25,27 @@ pub(crate) const ADVISORY_NAMESPACE: i32 = 0x5449_4d46;
 /// Longest name of a repartition in bytes.
 pub const MAX_OPERATION_BYTES: usize = 64;
 
-/// What a fence says of its range.
+/// The state of a range in one database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FenceState {
-    /// In use.
+    /// The range is served.
     Open,
-    /// A cut-over is under way: the moving part takes no writes. The number tells attempts apart.
+    /// A cutover is in progress, and the moving part accepts no writes. The number identifies the attempt.
     Closing(u64),
-    /// The range is elsewhere since the fence's epoch.
+    /// The range has moved to this database, as of the fence's epoch.
     Moved(DatabaseName),
-    /// A repartition is filling the range; nobody else uses it.
+    /// A repartition is filling the range. All other operations are refused.
     Incoming,
 }
 
-/// The repartition that is under way in a range.
+/// The repartition that a fence records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moving {
     /// Its name, unique among all repartitions of the cluster.
     pub operation: String,
-    /// First slot that moves; the range's end is the end of what moves.
+    /// The first slot that moves. The moving part extends to the end of the range.
     pub from: Slot,
-    /// Where to, in the source; where from, in the target.
+    /// The other side: the target in the source's fence, and the source in the target's.
     pub other: DatabaseName,
     /// Whether it is a split, a move or a merge.
     pub kind: Kind,
@@ -60,34 +60,31 @@ pub struct Moving {
 pub struct Fence {
     /// First slot.
     pub from: Slot,
-    /// First slot behind the range.
+    /// The first slot after the range.
     pub to: Slot,
-    /// The number of the range's own last change.
+    /// The epoch of the range's last change.
     pub epoch: Epoch,
-    /// Who may use it.
     pub state: FenceState,
     /// The repartition that is under way, or was the last to finish here.
     pub moving: Option<Moving>,
     /// Whether writers record their changes in the change table. On a `moved` fence: whether its rows are retained for a
     /// rollback and accept the reverse copy.
     pub copying: bool,
-    /// The highest coordinator's term seen.
+    /// The highest coordinator term seen.
     pub term: Term,
-    /// How often a cut-over was begun.
+    /// The highest cutover attempt seen. Lower attempts are ignored.
     pub closings: u64,
 }
 
-/// What is to be done behind a fence.
+/// The kind of access for which a fence is taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Reading: also allowed while a cut-over is under way, as nobody writes then.
+    /// Also allowed during a cutover, when the moving part cannot change.
     Read,
-    /// Writing.
     Write,
 }
 
 impl Fence {
-    /// Whether the range contains a slot.
     #[must_use]
     pub fn covers(&self, slot: Slot) -> bool {
         self.from <= slot && slot < self.to
@@ -112,16 +109,13 @@ impl Fence {
         self.covers(slot) && self.moving.as_ref().is_some_and(|moving| moving.from <= slot)
     }
 
-    /// Whether writes to a slot must be noted in the change table.
+    /// Whether writes to a slot must be recorded in the change table.
     #[must_use]
     pub(crate) fn notes_changes(&self, slot: Slot) -> bool {
         self.copying && self.moves(slot)
     }
 
-    /// Judges a use of `slot` by somebody who believes in `epoch`.
-    ///
-    /// # Errors
-    /// Why the use is refused.
+    /// Checks an access to `slot` by a caller that expects `epoch`.
     pub fn admits(&self, slot: Slot, epoch: Epoch, access: Access) -> Result<(), FenceRefusal> {
         if !self.covers(slot) {
             return Err(FenceRefusal::Stale);
@@ -140,7 +134,7 @@ impl Fence {
         }
     }
 
-    /// The fence of a range that nobody has used before.
+    /// Returns the initial fence of a range.
     pub(crate) fn first(range: &Range, to: Slot) -> Self {
         Self {
             from: range.from,
@@ -158,7 +152,7 @@ impl Fence {
 /// The columns of `tim_fence`, in the order of [`read`].
 pub(crate) const COLUMNS: &str = "from_slot, to_slot, epoch, state, closing, moved_to, operation, moving_from, other, copying, term, closings";
 
-/// How many [`COLUMNS`] there are.
+/// The number of [`COLUMNS`].
 const COLUMN_COUNT: usize = 12;
 
 pub(crate) const STATE_OPEN: i16 = 1;
@@ -241,7 +235,7 @@ pub(crate) fn read(row: &QueryResult) -> Result<Fence, DbErr> {
     })
 }
 
-/// The values of a row of [`COLUMNS`].
+/// Returns a fence's values for [`COLUMNS`].
 pub(crate) fn values(fence: &Fence) -> Vec<sea_orm::Value> {
     let (state, closing, moved_to) = match &fence.state {
         FenceState::Open => (STATE_OPEN, 0, None),
@@ -309,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_stops_writes_to_what_moves_and_nothing_else() {
+    fn closing_fence_refuses_only_writes_to_moving_slots() {
         let closing = fence(FenceState::Closing(1));
         assert_eq!(
             closing.admits(Slot(15), Epoch(3), Access::Write),
@@ -320,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_moved_is_pointed_to_and_what_comes_in_is_refused() {
+    fn moved_fence_redirects_and_incoming_fence_refuses() {
         let to = DatabaseName::new("d2").unwrap();
         let moved = FenceRefusal::Moved {
             to: to.clone(),
@@ -345,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_moves_is_noted() {
+    fn only_changes_to_moving_slots_are_recorded() {
         let copying = fence(FenceState::Open);
         assert!(copying.notes_changes(Slot(15)) && !copying.notes_changes(Slot(14)));
         assert!(

@@ -1,7 +1,7 @@
-//! Keys derived from the storage key, and the keyed forms of ids that stand in the databases.
+//! The keys that derive from the storage key, and the keyed hashes that replace IDs in the databases.
 //!
-//! The storage key comes from a Secret and never changes its first generation: ids are keyed under it, so that the
-//! same account is found again. Everything is derived by HKDF-SHA-256 under a label of its own.
+//! The storage key comes from a Secret. IDs are always hashed with its first generation, so rows are still found after
+//! a rotation. Each key is derived with HKDF-SHA-256 and its own label.
 
 use aws_lc_rs::{hkdf, hmac};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass};
@@ -31,7 +31,7 @@ impl KeyTag {
     }
 }
 
-/// A keyed id as it stands in a database.
+/// The keyed hash of an ID, as stored in a database.
 pub(crate) type RowKey = [u8; KEY_BYTES];
 
 const LABEL_IDS: &[u8] = b"tim store ids v1";
@@ -39,19 +39,16 @@ const LABEL_CHECK: &[u8] = b"tim store check v1";
 const LABEL_PASSWORD_TAGS: &[u8] = b"tim password tags v1";
 const LABEL_PRESENCE: &[u8] = b"tim presence v1";
 
-/// Why the given storage keys cannot be used. Nothing was changed; the same ones fail again.
+/// Why a ring of storage keys is unusable. Nothing changed; retrying does not help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadStorageKeys {
     /// None was given, or more than [`MAX_STORAGE_KEYS`].
     #[error("expected 1 to {MAX_STORAGE_KEYS} storage keys, found {count}")]
-    Count {
-        /// How many were given.
-        count: usize,
-    },
-    /// One key twice.
+    Count { count: usize },
+    /// The ring contains a key twice.
     #[error("duplicate storage key")]
     Twice,
-    /// The ring no longer has a key that is loaded.
+    /// The ring lacks a key that is loaded.
     #[error("key {generation} was changed or removed")]
     Replaced {
         /// Its position, from 1.
@@ -60,12 +57,12 @@ pub enum BadStorageKeys {
     /// No key would be left.
     #[error("trust.retired_storage_keys retires every key in the file; rotate first, or lower it")]
     AllRetired,
-    /// The library refused to derive a key.
+    /// The key derivation failed.
     #[error("keys could not be derived from the storage key")]
     Derivation,
 }
 
-/// Everything that is derived from the storage key.
+/// The keys that derive from the storage key.
 #[derive(Debug)]
 pub struct StorageKeys {
     ids: hmac::Key,
@@ -110,15 +107,13 @@ impl StorageKeys {
         Ok(self)
     }
 
-    /// One generation, as every cluster begins.
-    ///
-    /// # Errors
-    /// [`BadStorageKeys::Derivation`] when the library fails.
+    /// Derives from a single generation, as in a new cluster.
     pub fn single(key: Zeroizing<[u8; STORAGE_KEY_BYTES]>) -> Result<Self, BadStorageKeys> {
         Self::new(&[key])
     }
 
-    /// Under which nodes tag passwords that they have verified: the same on every node, and used for nothing that is stored.
+    /// Returns the key with which nodes tag verified passwords. It is the same on every node, and is used for nothing
+    /// that is stored.
     pub fn password_tags(&self) -> &hmac::Key {
         &self.password_tags
     }
@@ -128,12 +123,12 @@ impl StorageKeys {
         &self.presence
     }
 
-    /// Stands in the binding row, so that a wrong key is seen before anything is written.
+    /// Returns the value in the binding row that detects a wrong key before anything is written.
     pub(crate) fn check_value(&self) -> &RowKey {
         &self.check
     }
 
-    /// Stands for the rule by which accounts get their ids; it may hold a secret.
+    /// Hashes the rule that derives account IDs, which may contain a secret.
     pub(crate) fn account_rule(&self, rule: &[u8]) -> RowKey {
         self.keyed(b"account rule", &[rule])
     }
@@ -148,7 +143,7 @@ impl StorageKeys {
         self.keyed(b"conversation", &[&conversation.0])
     }
 
-    /// The key of a class of devices in its account's list.
+    /// The key of a device class in its account's list.
     pub(crate) fn device_class(&self, account: &AccountId, class: DeviceClass) -> RowKey {
         self.keyed(b"device class", &[account.as_bytes(), &class.0.to_be_bytes()])
     }
@@ -252,12 +247,12 @@ impl StorageKeys {
         self.keyed(b"token", &[token])
     }
 
-    /// The key of the row that says that others outside hold an account for online.
+    /// The key of the outbox marker of an account that was last reported as online.
     pub(crate) fn held_for_online(&self, account: &AccountId) -> RowKey {
         self.keyed(b"held for online", &[account.as_bytes()])
     }
 
-    /// The identity of an event about an account's presence.
+    /// The ID of a presence event.
     pub(crate) fn presence_event(&self, account: &AccountId, online: bool, to: i64, at_ns: i64) -> RowKey {
         let parts = [
             account.as_bytes(),
@@ -268,14 +263,14 @@ impl StorageKeys {
         self.keyed(b"presence event", &parts)
     }
 
-    /// The identity of one of the events about an account that is taken out of a room.
+    /// The ID of one of the events about a deleted account's removal from a room.
     pub(crate) fn departure_event(&self, room: &ConversationId, version: i64, place: i64) -> RowKey {
         let parts = [&room.0[..], &version.to_be_bytes(), &place.to_be_bytes()];
         self.keyed(b"departure event", &parts)
     }
 
-    /// What recognises a client's own retry: conversation, sender, client id and content together. The client id stands in
-    /// front: clients count upwards, and an index over what grows is written at one place instead of everywhere.
+    /// The key that identifies a client's retry, from the conversation, sender, client ID and content hash. It begins
+    /// with the client ID: clients count upwards, so inserts into the index stay local.
     pub(crate) fn client(
         &self,
         conversation: &ConversationId,
@@ -290,12 +285,12 @@ impl StorageKeys {
         key
     }
 
-    /// HMAC-SHA-256 over the label and the parts, each with its length, cut to [`KEY_BYTES`].
+    /// HMAC-SHA-256 over the label and the length-prefixed parts, truncated to [`KEY_BYTES`].
     fn keyed(&self, label: &[u8], parts: &[&[u8]]) -> RowKey {
         let mut context = hmac::Context::with_key(&self.ids);
         context.update(label);
         for part in parts {
-            // Ids have at most 64 bytes; the length keeps ("ab", "c") and ("a", "bc") apart.
+            // IDs have at most 64 bytes. The length distinguishes ("ab", "c") from ("a", "bc").
             context.update(&(part.len() as u64).to_be_bytes());
             context.update(part);
         }
@@ -305,7 +300,7 @@ impl StorageKeys {
     }
 }
 
-/// HKDF-SHA-256 without salt under a label: 32 bytes.
+/// Derives 32 bytes with HKDF-SHA-256, using a label and no salt.
 pub(crate) fn derive(secret: &[u8], label: &[u8]) -> Result<Zeroizing<[u8; 32]>, BadStorageKeys> {
     let key = hkdf::Salt::new(hkdf::HKDF_SHA256, &[]).extract(secret);
     let mut bytes = Zeroizing::new([0; 32]);
@@ -324,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_keyed_and_kept_apart() {
+    fn row_keys_depend_on_storage_key_and_label() {
         let alice = AccountId::new("alice").unwrap();
         assert_eq!(keys(1).account(&alice), keys(1).account(&alice));
         assert_ne!(keys(1).account(&alice), keys(2).account(&alice));
@@ -361,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_of_passwords_are_under_a_key_of_their_own_that_stays() {
+    fn password_tags_use_a_separate_stable_key() {
         let sign = |keys: &StorageKeys| hmac::sign(keys.password_tags(), b"x").as_ref().to_vec();
         let both = StorageKeys::new(&[Zeroizing::new([1; 32]), Zeroizing::new([2; 32])]).unwrap();
         assert_eq!(sign(&keys(1)), sign(&both));
@@ -370,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_key_is_printed() {
+    fn debug_output_hides_keys() {
         let shown = format!("{:?}", keys(0xab));
         assert!(
             !shown.contains("171") && !shown.to_lowercase().contains("abab"),

@@ -1,7 +1,8 @@
-//! Reading entries of a conversation a page at a time, within bytes.
+//! Reads a conversation's entries in pages with a byte limit.
 //!
-//! Nobody knows from the places of entries how large they are, and a page of the largest would fill the memory. So small ones come
-//! at once, in the one query that most pages take, and of large ones only the lengths: those that fit are read then.
+//! The sizes of entries are unknown in advance, and a page of the largest would exhaust the memory. So the first query
+//! returns the small entries, which completes most pages, and only the lengths of the large ones. A second query reads
+//! those that fit.
 
 use sea_orm::{QueryResult, Value};
 use tim_core::conversation::{Entry, EntryKind};
@@ -13,13 +14,13 @@ use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS, number};
 use crate::schema::{LANE, MESSAGE};
 use crate::transaction::{Transaction, summary};
 
-/// Most entries one call returns, whatever is asked.
+/// The cap on the entries that one call returns.
 pub(crate) const MAX_ENTRIES: u32 = 500;
 
-/// Sealed entries up to this length come with the first query: a page of [`MAX_ENTRIES`] of them takes 4 MiB.
+/// Entries up to this encrypted length come with the first query. A page of [`MAX_ENTRIES`] of them takes 4 MiB.
 pub(crate) const SMALL_BYTES: usize = 8 << 10;
 
-/// What entries are read for.
+/// The filter and order of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
     /// All kinds, oldest first.
@@ -30,38 +31,36 @@ pub(crate) enum Reading {
     Forward,
 }
 
-/// A part of a conversation.
+/// The positions `(after, until]` of a conversation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Piece {
     pub(crate) reading: Reading,
-    /// It begins behind this place.
     pub(crate) after: Seq,
-    /// Its last place.
     pub(crate) until: Seq,
 }
 
-/// How much may be read.
+/// The limits of a page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Allowance {
     pub(crate) entries: u32,
-    /// Of what is sealed.
+    /// The total encrypted size.
     pub(crate) bytes: usize,
-    /// So many entries come whatever their lengths.
+    /// This many entries are returned whatever their size.
     pub(crate) least: usize,
 }
 
-/// Entries in the order they were asked in.
+/// Entries in the order of their [`Reading`].
 #[derive(Debug)]
 pub(crate) struct Page {
     pub(crate) entries: Vec<Entry>,
-    /// What is sealed of them.
+    /// Their total encrypted size.
     pub(crate) bytes: usize,
-    /// One more was there, and did not fit.
+    /// A further entry did not fit.
     pub(crate) is_full: bool,
 }
 
 impl Allowance {
-    /// How many of the entries with these lengths fit, and their bytes.
+    /// Returns how many of the entries with these lengths fit, and their total size.
     pub(crate) fn take(&self, lengths: impl IntoIterator<Item = usize>) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
         for length in lengths {
@@ -77,7 +76,7 @@ impl Allowance {
 }
 
 impl Reading {
-    /// What the rows of a piece are found by, and their order.
+    /// Returns the query for a piece, from its `FROM` clause on.
     fn rows_of_piece(self) -> String {
         let within = format!(
             "FROM tim_message m WHERE m.slot = ? AND m.conversation = ? AND m.lane = {LANE} \
@@ -96,7 +95,7 @@ impl Reading {
 }
 
 impl Transaction {
-    /// The next entries of a piece, as far as they are allowed. The fence was taken.
+    /// Reads the next entries of a piece within an allowance. The caller holds the fence.
     pub(crate) async fn page(
         &self,
         conversation: &ConversationId,
@@ -136,7 +135,7 @@ impl Transaction {
         })
     }
 
-    /// Entries that fit, both ends included, whatever their lengths.
+    /// Reads the entries between two positions, inclusive, whatever their size.
     async fn whole_entries(
         &self,
         conversation: &ConversationId,
@@ -155,14 +154,14 @@ impl Transaction {
         rows.iter().map(|row| self.database.entry(&key, row, 0)).collect()
     }
 
-    /// A length; the engines disagree about the width of its type.
+    /// Decodes a `LENGTH` column, whose integer width differs between engines.
     pub(crate) fn length(&self, row: &QueryResult, column: usize) -> Result<i64, StoreError> {
         let wide = row.try_get_by_index::<i64>(column);
         let length = wide.or_else(|_| row.try_get_by_index::<i32>(column).map(i64::from));
         length.map_err(|error| self.database.error(error))
     }
 
-    /// The parameters of `slot = ? AND conversation = ?`.
+    /// Returns the parameters of `slot = ? AND conversation = ?`.
     pub(crate) fn conversation_key(&self, conversation: &ConversationId) -> Vec<Value> {
         let key = self.database.keys().conversation(conversation);
         vec![
@@ -187,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_ends_before_the_entry_that_does_not_fit_and_has_the_least() {
+    fn page_stops_at_the_byte_limit_but_keeps_its_minimum() {
         let take = |bytes, least, lengths: &[usize]| {
             let allowance = Allowance {
                 entries: 10,

@@ -1,8 +1,8 @@
-//! Several queries in one turn.
+//! Sends several queries in one round trip.
 //!
-//! SQLite runs in a thread of its connection. Each statement costs a switch to that thread and one back, and on a busy machine
-//! waiting for a core is most of what a small transaction takes: so queries of which none needs another's answer are
-//! sent there as one text. To a server they are sent one after the other, in their order, since they may take locks.
+//! Each SQLite connection runs in its own thread, so a statement costs two context switches. On a busy machine they
+//! dominate a small transaction. Independent queries are therefore sent to SQLite as one text. A server gets them one
+//! after the other, in order, because they may take locks.
 
 use sea_orm::{QueryResult, Value};
 use tim_core::id::{Epoch, Slot};
@@ -14,7 +14,7 @@ use crate::fence::Access;
 use crate::statement::KeyRows;
 use crate::transaction::{Summary, Transaction, summary};
 
-/// What such a text is called in spans, by the OpenTelemetry conventions.
+/// The span name of a batch of queries, following the OpenTelemetry conventions.
 const TOGETHER: Summary = summary("BATCH SELECT", "");
 
 /// A query with one parameter.
@@ -26,7 +26,7 @@ pub(crate) struct Query {
 }
 
 impl Query {
-    /// A query over key rows; nothing without any, since nothing is found then.
+    /// Returns a query over key rows, or `None` if there are no keys.
     pub(crate) fn over(keys: KeyRows, summary: Summary, text: impl FnOnce() -> String) -> Option<Self> {
         (!keys.is_empty()).then(|| Self {
             summary,
@@ -37,14 +37,12 @@ impl Query {
 }
 
 impl Transaction {
-    /// Takes the fences of `uses` as [`Self::admit`] does, and runs queries about what they admit; `queries` is given whether
-    /// the use in a place is to be read. The answers by use, and the rows of each query.
+    /// Takes the fences of `uses` like [`Self::admit`], and runs queries for the admitted ones. `queries` receives a
+    /// predicate for whether to read the use at an index. Returns the result of each use, and the rows of each query.
+    /// An error fails all uses.
     ///
-    /// Whoever has SQLite's file, or a snapshot of it, has every lock: there fences and rows are read in one turn, and what is not
-    /// admitted is read for nothing.
-    ///
-    /// # Errors
-    /// Any of the database, for all of them.
+    /// On SQLite the transaction already holds every lock, so fences and rows are read in one round trip, including the
+    /// rows of uses that turn out to be refused.
     pub(crate) async fn admit_and_read<const N: usize>(
         &mut self,
         uses: &[(Slot, Epoch)],
@@ -68,7 +66,7 @@ impl Transaction {
         Ok((self.admit(uses, access).await?, answers))
     }
 
-    /// The rows of a query; none where there is none.
+    /// Runs a query. `None` returns no rows.
     pub(crate) async fn rows_found(&self, query: Option<Query>) -> Result<Vec<QueryResult>, StoreError> {
         match query {
             Some(Query { summary, text, value }) => self.rows(summary, &text, vec![value]).await,

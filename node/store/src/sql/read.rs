@@ -1,4 +1,4 @@
-//! Reading columns of results into the types of the protocol.
+//! Decodes result columns.
 
 use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{ConversationState, Relations};
@@ -10,36 +10,37 @@ use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 /// The columns of an entry, in the order that [`crate::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
 
-/// How many those are.
+/// The number of [`ENTRY_COLUMNS`].
 pub(crate) const ENTRY_COLUMN_COUNT: usize = 5;
 
 fn damaged(what: &'static str) -> DbErr {
     DbErr::Type(what.to_owned())
 }
 
-/// A number that is never negative.
+/// Decodes a non-negative number.
 pub(crate) fn number(row: &QueryResult, column: usize) -> Result<u64, DbErr> {
     u64::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a number is negative"))
 }
 
-/// The place of a key row in the call, as it came back from the statement.
+/// Decodes the `place` column of a key row, which is its index in the call.
 pub(crate) fn place(row: &QueryResult, column: usize) -> Result<usize, DbErr> {
     usize::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a position is negative"))
 }
 
-/// A number of one byte in a small column.
+/// Decodes a `SMALLINT` that holds one byte.
 pub(crate) fn small(row: &QueryResult, column: usize) -> Result<i8, DbErr> {
     i8::try_from(row.try_get_by_index::<i16>(column)?)
         .map_err(|_| damaged("a number does not fit in one byte"))
 }
 
-/// A keyed id.
+/// Decodes a keyed ID.
 pub(crate) fn key(row: &QueryResult, column: usize) -> Result<RowKey, DbErr> {
     RowKey::try_from(row.try_get_by_index::<Vec<u8>>(column)?)
         .map_err(|_| damaged("a key has the wrong length"))
 }
 
-/// Head, version, timestamp and relations, from `column` on; and whether it is a room, which stands elsewhere.
+/// Decodes head, version, timestamp and relations, from `column` on. Also returns whether it is a room, whose state is
+/// in another table.
 pub(crate) fn conversation_state(
     row: &QueryResult,
     column: usize,
@@ -57,7 +58,7 @@ pub(crate) fn conversation_state(
     Ok((state, relations.is_none()))
 }
 
-/// What the two accounts of a conversation are to each other; `None` for a room.
+/// Decodes the relations of a direct conversation; `None` for a room.
 pub(crate) fn relations(row: &QueryResult, column: usize) -> Result<Option<Relations>, DbErr> {
     decode_relations(row.try_get_by_index(column)?)
 }

@@ -1,21 +1,21 @@
-//! The tables of a partition database, described once.
+//! Describes the tables of a partition database.
 //!
-//! The hot path's inserts and the copies of a repartition are generated from these descriptions, so that a column cannot be
-//! forgotten by one of them, and a test compares them with what the migrations make ([`crate::migration`] says how a
-//! change is made). Rules that hold for every [`Table`] here:
+//! The inserts of the hot path and the copies of a repartition are generated from these descriptions, so neither can
+//! miss a column. A test compares them with the result of the migrations; see [`crate::migration`] for how to change
+//! the schema. For every [`Table`]:
 //!
-//! * it begins with the slot, so that a range of slots is contiguous;
-//! * keys are fixed-length binary and compared bytewise by every engine;
-//! * it ends with a version that grows; a lower one never overwrites a higher.
+//! - the first column is the slot, so that a range of slots is contiguous;
+//! - keys are fixed-length binary, and every engine compares them bytewise;
+//! - the last column is an increasing version, and a lower one never overwrites a higher.
 
 #[cfg(test)]
 use crate::dsn::Engine;
 use crate::statement::KeyColumn;
 
-/// Bytes of every keyed id (see [`crate::keys`]).
+/// The length of a keyed ID (see [`crate::keys`]).
 pub(crate) const KEY_BYTES: usize = 16;
 
-/// What a column holds.
+/// The type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// 32-bit integer.
@@ -26,16 +26,16 @@ pub(crate) enum Kind {
     Big,
     /// [`KEY_BYTES`] bytes.
     Key,
-    /// [`KEY_BYTES`] bytes or nothing.
+    /// [`KEY_BYTES`] bytes or null.
     KeyOptional,
-    /// Sealed bytes.
+    /// Encrypted bytes.
     Sealed,
-    /// The key of a row of any table behind its slot, at most 64 bytes: a member row has 16 + 16 + 2.
+    /// The primary key of any table's row without its slot, at most 64 bytes. That of a member row has 16 + 16 + 2.
     RowKey,
 }
 
 impl Kind {
-    /// The type of the column, with its `NOT NULL`.
+    /// Returns the SQL type, including `NOT NULL`.
     #[cfg(test)]
     pub(crate) fn sql(self, engine: Engine) -> &'static str {
         match (self, engine) {
@@ -57,7 +57,6 @@ impl Kind {
     }
 }
 
-/// One column.
 #[derive(Debug)]
 pub(crate) struct Column {
     pub(crate) name: &'static str,
@@ -65,7 +64,7 @@ pub(crate) struct Column {
 }
 
 impl Column {
-    /// The column in key rows.
+    /// Returns the corresponding column of key rows.
     pub(crate) fn as_key_column(&self) -> KeyColumn {
         match self.kind {
             Kind::Int | Kind::Small | Kind::Big => KeyColumn::Number(self.name),
@@ -78,54 +77,52 @@ impl Column {
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) name: &'static str,
-    /// Stands for the table in the change table and in checkpoints. Never reused.
+    /// Identifies the table in the change table and in checkpoints. Never reused.
     pub(crate) code: i16,
     pub(crate) columns: &'static [Column],
-    /// The primary key are the first so many columns, the slot among them.
+    /// The number of leading columns, including the slot, that form the primary key.
     pub(crate) key_columns: usize,
-    /// How SQLite keeps the rows.
     #[cfg_attr(
         not(test),
-        expect(dead_code, reason = "what the migrations are compared with")
+        expect(dead_code, reason = "only tests read it, to check the migrations")
     )]
     pub(crate) layout: Layout,
-    /// A second net under what the transactions make sure of.
+    /// These back up the uniqueness that the transactions already ensure.
     #[cfg_attr(
         not(test),
-        expect(dead_code, reason = "what the migrations are compared with")
+        expect(dead_code, reason = "only tests read it, to check the migrations")
     )]
     pub(crate) unique: &'static [UniqueIndex],
 }
 
-/// How SQLite keeps the rows of a table; the other engines have a way of their own.
+/// How SQLite stores a table's rows. It does not affect the other engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
-    /// In the order of their keys, in the tree of the primary key itself: one tree fewer, and neighbours lie together.
+    /// Clustered by primary key (`WITHOUT ROWID`). That saves one tree, and keeps adjacent rows together.
     ByKey,
-    /// As they were written, the primary key beside them. A tree with large rows inside has few in each of its inner pages, so
-    /// that rows which come into the middle of it move pages at every level; here they go to the end, and only keys move.
+    /// In insertion order, with a separate primary key index. In a clustered tree, large rows leave few entries per
+    /// inner page, so an insert in the middle rebalances every level. Here rows are appended, and only keys move.
     AsWritten,
 }
 
-/// A unique index beside the primary key.
+/// A secondary unique index.
 #[derive(Debug)]
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "what the migrations are compared with")
+    expect(dead_code, reason = "only tests read it, to check the migrations")
 )]
 pub(crate) struct UniqueIndex {
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [&'static str],
-    /// Which rows it is over, at engines that can leave some out.
+    /// The rows that it covers, on engines with partial indexes.
     pub(crate) over: Over,
 }
 
-/// Which rows an index is over.
+/// The rows that an index covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Over {
-    /// All.
     All,
-    /// Those for which this is true.
+    /// The rows that satisfy this SQL condition.
     Where(&'static str),
     /// Created as a partial index only on SQLite. On PostgreSQL, an online migration replaces it with a partial one.
     AtSqliteWhere(&'static str),
@@ -135,8 +132,8 @@ const fn column(name: &'static str, kind: Kind) -> Column {
     Column { name, kind }
 }
 
-/// Accounts: what is needed to log in, and the profile, both sealed. A credential of no bytes at all is that of an account
-/// that was deleted: the row stays, so that nobody else gets its id and with it what others have said to it.
+/// Accounts, with encrypted credential and profile. An empty credential marks a deleted account. Its row stays, so that
+/// no new account gets the ID and the messages sent to it.
 pub(crate) static ACCOUNT: Table = Table {
     name: "tim_account",
     code: 1,
@@ -152,8 +149,8 @@ pub(crate) static ACCOUNT: Table = Table {
     unique: &[],
 };
 
-/// Login tokens, found by their value alone: one generation of clients presents nothing else. `used` turns from 0 to 1
-/// once; rows go when they have expired.
+/// Login tokens, found by their value alone, because one generation of clients presents nothing else. `used` changes
+/// from 0 to 1 once. Expired rows are swept.
 pub(crate) static TOKEN: Table = Table {
     name: "tim_token",
     code: 2,
@@ -170,8 +167,8 @@ pub(crate) static TOKEN: Table = Table {
     unique: &[],
 };
 
-/// The list of conversations of an account: a superset, see the architecture. `listed` 0 is a deletion, 2 a class of devices that
-/// has logged in, with a key of its own in place of a conversation's, and 3 the account's named devices.
+/// Each account's list; see [`crate::roster`]. `listed` is 0 for a deletion, 1 for a conversation, 2 for a device
+/// class, whose key replaces the conversation's, and 3 for the account's named devices.
 pub(crate) static ACCOUNT_CONVERSATION: Table = Table {
     name: "tim_account_conversation",
     code: 3,
@@ -188,8 +185,8 @@ pub(crate) static ACCOUNT_CONVERSATION: Table = Table {
     unique: &[],
 };
 
-/// Conversations: head, timestamp of the newest entry, relations of the two accounts, or that it is a room. Who they are
-/// is nowhere here.
+/// Conversations: the head, the newest entry's timestamp, and the relations of the two accounts or [`ROOM_RELATIONS`].
+/// The row does not identify the participants.
 pub(crate) static CONVERSATION: Table = Table {
     name: "tim_conversation",
     code: 4,
@@ -206,7 +203,7 @@ pub(crate) static CONVERSATION: Table = Table {
     unique: &[],
 };
 
-/// Member rows: the delivered cursor of one device class of an account.
+/// Member rows: the delivery cursor of one device class of an account.
 pub(crate) static MEMBER: Table = Table {
     name: "tim_member",
     code: 5,
@@ -223,7 +220,7 @@ pub(crate) static MEMBER: Table = Table {
     unique: &[],
 };
 
-/// Entries of conversations. `client_key` is there when the client gave an id.
+/// The entries of conversations. `client_key` is set if the client gave an ID.
 pub(crate) static MESSAGE: Table = Table {
     name: "tim_message",
     code: 6,
@@ -241,10 +238,9 @@ pub(crate) static MESSAGE: Table = Table {
     ],
     key_columns: 4,
     layout: Layout::AsWritten,
-    // Without the slot, which follows from the conversation. With it, PostgreSQL takes either these or the primary key
-    // for a search by message, as it believes that a slot and a conversation together have about one row, and the
-    // primary key leads through all messages of the conversation. One of the two recognises a message: who gave an id says the
-    // same again with the same id.
+    // Without the slot, which follows from the conversation. With it, PostgreSQL estimates one row per slot and
+    // conversation, and may search for a message through the primary key, which scans the whole conversation. One of
+    // the two indexes detects each duplicate, because a client that gave an ID retries with the same ID.
     unique: &[
         UniqueIndex {
             name: "tim_message_key",
@@ -259,7 +255,7 @@ pub(crate) static MESSAGE: Table = Table {
     ],
 };
 
-/// Blocked accounts: until when each may not log in. A time that is over is no block; such rows go some time.
+/// Account blocks. A block whose time has passed has no effect, and its row is swept eventually.
 pub(crate) static ACCOUNT_BLOCK: Table = Table {
     name: "tim_account_block",
     code: 20,
@@ -275,7 +271,7 @@ pub(crate) static ACCOUNT_BLOCK: Table = Table {
     unique: &[],
 };
 
-/// Accounts that are being deleted: the task, until it is done. What it says is sealed.
+/// The encrypted task of each pending account deletion.
 pub(crate) static ACCOUNT_DELETION: Table = Table {
     name: "tim_account_deletion",
     code: 21,
@@ -291,7 +287,7 @@ pub(crate) static ACCOUNT_DELETION: Table = Table {
     unique: &[],
 };
 
-/// Up to which place the entries of a conversation have gone because they were too old; no row: none has.
+/// The last position that retention has deleted in each conversation. Without a row, nothing was deleted.
 pub(crate) static TRIMMED: Table = Table {
     name: "tim_trimmed",
     code: 22,
@@ -306,10 +302,10 @@ pub(crate) static TRIMMED: Table = Table {
     unique: &[],
 };
 
-/// What `relations` says of a conversation that is a room; of one of two accounts it is one byte.
+/// The value of `relations` for a room. The relations of a direct conversation fit in one byte.
 pub(crate) const ROOM_RELATIONS: i16 = 0x100;
 
-/// Rooms, beside their conversations: everything about them but who is in it.
+/// The state of each room, except for its members.
 pub(crate) static ROOM: Table = Table {
     name: "tim_room",
     code: 30,
@@ -324,8 +320,8 @@ pub(crate) static ROOM: Table = Table {
     unique: &[],
 };
 
-/// Accounts that have, or had, something to do with a room. `standing` says what (see
-/// [`tim_core::conversation::Standing`]); who it is and what it sees of the room is sealed.
+/// The accounts that have, or had, a standing in a room (see [`tim_core::conversation::Standing`]). The account's ID
+/// and its visible ranges are encrypted.
 pub(crate) static ROOM_MEMBER: Table = Table {
     name: "tim_room_member",
     code: 31,
@@ -342,7 +338,8 @@ pub(crate) static ROOM_MEMBER: Table = Table {
     unique: &[],
 };
 
-/// Events that somebody outside is owed. `sent` turns from 0 to 1 where a range is being copied; elsewhere the row goes.
+/// Events that await delivery to an external endpoint. A delivered row is deleted or, in a range that is being copied,
+/// gets `sent` 1.
 pub(crate) static OUTBOX: Table = Table {
     name: "tim_outbox",
     code: 40,
@@ -357,7 +354,7 @@ pub(crate) static OUTBOX: Table = Table {
     ],
     key_columns: 2,
     layout: Layout::ByKey,
-    // The order in which they are handed over; unique because an event's id is.
+    // The delivery order. It is unique because event IDs are.
     unique: &[UniqueIndex {
         name: "tim_outbox_order",
         columns: &["target", "sent", "made_ns", "event"],
@@ -727,7 +724,7 @@ pub(crate) static REMOTE_USAGE: Table = Table {
     unique: &[],
 };
 
-/// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
+/// The change table: the rows that were written in a range while it is being copied. It is a set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
     code: 7,
@@ -780,27 +777,27 @@ pub(crate) static MOVING: [&Table; 30] = [
 pub(crate) const LANE: i16 = 0;
 
 impl Table {
-    /// The table under a code; `None` for one this version does not know.
+    /// Returns the table with a code, or `None` if this version lacks it.
     pub(crate) fn of_code(code: i16) -> Option<&'static Table> {
         MOVING.into_iter().find(|table| table.code == code)
     }
 
-    /// Whether no row of it holds anything large.
+    /// Returns whether all rows are small, because no column is encrypted.
     pub(crate) fn is_small(&self) -> bool {
         self.columns.iter().all(|column| column.kind != Kind::Sealed)
     }
 
-    /// The columns of the primary key.
+    /// Returns the columns of the primary key.
     pub(crate) fn key(&self) -> &'static [Column] {
         &self.columns[..self.key_columns]
     }
 
-    /// All columns, as a list in SQL.
+    /// Returns all columns as an SQL list.
     pub(crate) fn column_list(&self) -> String {
         names(self.columns).join(", ")
     }
 
-    /// `CREATE TABLE`, re-runnable: what a migration that brings the table says.
+    /// Returns the idempotent `CREATE TABLE` statement that a migration would use.
     #[cfg(test)]
     pub(crate) fn create(&self, engine: Engine) -> String {
         let columns: Vec<String> = self
@@ -814,7 +811,7 @@ impl Table {
             (Engine::Sqlite, Layout::AsWritten) | (Engine::Postgres, _) => "",
             (Engine::MySql, _) => " ENGINE=InnoDB",
         };
-        // MySQL knows no IF NOT EXISTS for an index, so there the indexes are made with the table.
+        // MySQL has no `IF NOT EXISTS` for indexes, so they are created with the table.
         let indexes: String = match engine {
             Engine::MySql => self
                 .unique
@@ -830,7 +827,7 @@ impl Table {
         )
     }
 
-    /// `CREATE UNIQUE INDEX`, re-runnable, for the engines that make them apart from the table.
+    /// Returns the idempotent `CREATE UNIQUE INDEX` statements, for engines that create indexes separately.
     #[cfg(test)]
     pub(crate) fn create_indexes(&self, engine: Engine) -> Vec<String> {
         if engine == Engine::MySql {
@@ -864,7 +861,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn every_table_keeps_the_rules() {
+    fn every_table_follows_the_schema_rules() {
         let mut codes = HashSet::new();
         for table in MOVING {
             assert_eq!(table.columns[0].name, "slot", "{}", table.name);

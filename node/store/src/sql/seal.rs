@@ -1,12 +1,12 @@
-//! Sealing of what people write and of who they are, before it reaches a database (invariant I8).
+//! Encrypts (*seals*) content and identities before they reach a database (invariant I8).
 //!
-//! AES-256-GCM under a key of its own for every row: HKDF-Expand over the storage key's seal secret, the table and the
-//! row's key. A random 96-bit nonce is safe only for about 2^32 seals under one key; a row is sealed a few times in
-//! its life, and message keys are random, so that limit is out of reach however much a cluster writes.
-//! The additional data repeats table and row, so a sealed value that was moved to another row does not open.
+//! The cipher is AES-256-GCM with one key per row, derived by HKDF-Expand from the storage key's seal secret, the table
+//! and the row's key. A random 96-bit nonce is safe for about 2^32 encryptions per key. A row is encrypted only a few
+//! times, and message keys are random, so no cluster reaches that limit. The additional data repeats the table and row,
+//! so a value that was moved to another row fails to decrypt.
 //!
-//! A sealed value: version (1 byte) ‖ key id (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16). The version is the feature level at which
-//! the value was written. From level 2 on it ends the additional data, so it cannot be changed.
+//! An encrypted value is: version (1 byte) ‖ key ID (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16). The version is the
+//! feature level at which the value was written. From level 2 on it ends the additional data, so it cannot be changed.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -22,16 +22,16 @@ const KEY_ID_BYTES: usize = 4;
 const NONCE_START: usize = 1 + KEY_ID_BYTES;
 const BODY_START: usize = NONCE_START + aead::NONCE_LEN;
 
-/// Bytes that sealing adds to a value.
+/// Bytes that encryption adds to a value.
 pub const SEAL_OVERHEAD_BYTES: usize = BODY_START + 16;
 
-/// Most bytes that are sealed into one value: every engine's column holds it, and a statement with it fits a packet.
+/// The largest plaintext of one value. It fits every engine's column, and a statement with it fits in a packet.
 pub const MAX_SEALED_BYTES: usize = 8 << 20;
 
 const LABEL_SEAL: &[u8] = b"tim store seal v1";
 const LABEL_KEY_ID: &[u8] = b"tim store key id v1";
 
-/// A sealed value did not open: other key, other row, or damaged. Nothing changed; it fails again.
+/// Why a value cannot be decrypted: it has another key, belongs to another row, or is damaged. Retrying does not help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unsealable {
     #[error("unknown encryption format")]
@@ -54,7 +54,7 @@ impl Unsealable {
     }
 }
 
-/// The row a sealed value belongs to: table, and the keys that make the row what it is.
+/// The cell that an encrypted value belongs to: its table, its column and the keys that identify its row.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place<'a> {
     pub(crate) table: &'static Table,
@@ -63,7 +63,7 @@ pub(crate) struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// Table and column end with a zero byte, keys have one length: no two places give the same bytes.
+    /// Encodes it unambiguously: table and column end with a zero byte, and keys have a fixed length.
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(80);
         bytes.extend_from_slice(self.table.name.as_bytes());
@@ -163,7 +163,7 @@ impl SealKeys {
         self.get(generation)?.expand(info).ok()
     }
 
-    /// Returns the generation that a sealed value names, if it is loaded and not retired.
+    /// Returns the generation that an encrypted value names, if it is loaded and not retired.
     pub(crate) fn generation_of(&self, sealed: &[u8]) -> Option<u32> {
         let id = sealed.get(1..NONCE_START)?;
         let mut usable = self.loaded().skip(self.retired as usize);
@@ -171,7 +171,7 @@ impl SealKeys {
         Some(generation)
     }
 
-    /// Seals a value again under another generation. It keeps its feature level, which decides how it is decoded.
+    /// Re-encrypts a value with another generation. It keeps its feature level, which decides how it is decoded.
     pub(crate) fn reseal(
         &self,
         generation: u32,
@@ -209,7 +209,7 @@ impl SealKeys {
         Ok(sealed)
     }
 
-    /// Opens what any known generation has sealed for this very place.
+    /// Decrypts a value that a loaded generation has encrypted for this cell.
     pub(crate) fn open(&self, place: Place<'_>, mut sealed: Vec<u8>) -> Result<Vec<u8>, Unsealable> {
         if sealed.len() < SEAL_OVERHEAD_BYTES || sealed[0] == 0 {
             return Err(Unsealable::Form);
@@ -285,7 +285,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_sealed_opens_at_its_place_and_nowhere_else(
+        fn value_decrypts_only_in_its_own_cell(
             plain: Vec<u8>, conversation: RowKey, message: RowKey, other: RowKey, flipped: prop::sample::Index,
             level in 1..=FeatureLevel::SUPPORTED.0,
         ) {
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_generation_seals_and_the_old_one_still_opens() {
+    fn new_generation_encrypts_and_old_one_still_decrypts() {
         let row = [7; 16];
         let old = keys(&[1])
             .seal(1, FeatureLevel::BASE, place(&[&row]), b"text")

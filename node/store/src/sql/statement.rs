@@ -1,12 +1,12 @@
-//! SQL in three dialects: how values are bound, how many keys reach a statement at once, how rows are written.
+//! Builds SQL in three dialects: parameters, lookups by many keys, and multi-row writes.
 //!
-//! The hot path does not go through the ORM's entities: it has few statements, each for many rows at once, and their
-//! texts are stable so that every connection prepares them once. Two devices keep the number of statements
-//! independent of the number of rows:
+//! The hot path does not use the ORM's entities. It has few statements, each for many rows, and their texts are stable,
+//! so each connection prepares them once. Two techniques keep the number of statements independent of the number of
+//! rows:
 //!
-//! * **Key rows** ([`KeyRows`]): a statement over many keys takes them as one JSON text that every engine unpacks into
-//!   a table, which is joined to the real one.
-//! * **INSERTs** ([`Table::write`]) write many rows at once (see [`piece`]); on PostgreSQL as [`arrays`].
+//! - **Key rows** ([`KeyRows`]): a statement takes many keys as one JSON text, which the engine unpacks into a table
+//!   and joins to the real one.
+//! - **INSERTs** ([`Table::write`]) write many rows at once (see [`piece`]); on PostgreSQL as [`arrays`].
 
 use std::fmt::Write as _;
 
@@ -23,22 +23,21 @@ pub(crate) const MAX_ROWS_PER_INSERT: usize = 256;
 /// The same limit on PostgreSQL, where the number of parameters does not depend on the rows.
 const MAX_ROWS_PER_ARRAY: usize = 2_048;
 
-/// Up to so many rows go into one INSERT, whatever their number.
+/// Up to this many rows go into one INSERT, without rounding their number to a power of two.
 pub(crate) const MAX_FEW_ROWS: usize = 16;
 
-/// Most bytes that one INSERT carries: MariaDB takes packets of 16 MiB unless it is told otherwise.
+/// The most bytes in one INSERT. MariaDB's default packet limit is 16 MiB.
 pub(crate) const MAX_INSERT_BYTES: usize = 4 << 20;
 
 /// A column of key rows.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum KeyColumn {
-    /// A number.
     Number(&'static str),
-    /// Bytes; travel as hexadecimal text.
+    /// Sent as hexadecimal text.
     Bytes(&'static str),
 }
 
-/// The FROM item that unpacks key rows under the alias `k`; it takes one parameter.
+/// Returns the FROM item that unpacks key rows under the alias `k`. It takes one parameter.
 pub(crate) fn key_rows(engine: Engine, columns: &[KeyColumn]) -> String {
     let mut list = String::new();
     for (place, column) in columns.iter().enumerate() {
@@ -103,7 +102,7 @@ pub(crate) fn row_source(engine: Engine, columns: &[Column], rows: Vec<Row>) -> 
     (key_rows(engine, &columns), vec![keys.finish()])
 }
 
-/// Joins a table to key rows so that the keys are read first and the table is searched by them.
+/// Returns the join keyword that makes the engine read the key rows first, and look each up in the table.
 pub(crate) fn join(engine: Engine) -> &'static str {
     match engine {
         Engine::Sqlite => "CROSS JOIN",
@@ -160,7 +159,7 @@ impl KeyRows {
         self
     }
 
-    /// Appends nothing to the row, where a column is optional.
+    /// Appends null to the row, for an optional column.
     pub(crate) fn nothing(&mut self) -> &mut Self {
         self.separate();
         self.text.push_str("null");
@@ -171,7 +170,7 @@ impl KeyRows {
         self.rows == 0
     }
 
-    /// The parameter of the statement.
+    /// Returns the statement's parameter.
     pub(crate) fn finish(mut self) -> Value {
         if self.rows > 0 {
             self.text.push(']');
@@ -188,7 +187,7 @@ impl KeyRows {
     }
 }
 
-/// Turns the `?` of a statement into the engine's own placeholders. Our statements hold no other question marks.
+/// Replaces each `?` with the engine's placeholder. The store's statements contain no other question marks.
 pub(crate) fn placeholders(engine: Engine, text: &str) -> String {
     if engine != Engine::Postgres {
         return text.to_owned();
@@ -211,11 +210,9 @@ pub(crate) fn placeholders(engine: Engine, text: &str) -> String {
 /// A join sends cells with postcard, so variants are only added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Cell {
-    /// A number.
     Number(i64),
-    /// Bytes.
     Bytes(Vec<u8>),
-    /// Nothing, in an optional column.
+    /// Null, in an optional column.
     Nothing,
 }
 
@@ -224,7 +221,7 @@ impl Cell {
         Self::Bytes(bytes.to_vec())
     }
 
-    /// The number, or 0 where bytes stand; the descriptions of the tables say which columns are numbers.
+    /// Returns the number, or 0 for another kind of cell. The table descriptions define which columns are numbers.
     pub(crate) fn as_number(&self) -> i64 {
         match self {
             Self::Number(number) => *number,
@@ -232,7 +229,7 @@ impl Cell {
         }
     }
 
-    /// The bytes, or none where a number stands.
+    /// Returns the bytes, or an empty slice for another kind of cell.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Bytes(bytes) => bytes,
@@ -277,8 +274,9 @@ pub(crate) fn read_cell(kind: Kind, result: &QueryResult, index: usize) -> Resul
     })
 }
 
-/// How many of the next rows go into one INSERT: at most [`MAX_INSERT_BYTES`], unless it is a single row. Where the text depends
-/// on their number, all of a few or else a power of two, so that few statements are prepared.
+/// Returns how many of the next rows go into one INSERT: at most [`MAX_INSERT_BYTES`], unless it is a single row. Where
+/// the text depends on their number, a number above [`MAX_FEW_ROWS`] is rounded down to a power of two, so that few
+/// statements are prepared.
 pub(crate) fn piece(engine: Engine, rows: &[Row]) -> usize {
     let mut size = MAX_ROWS_PER_INSERT.min(rows.len());
     if engine == Engine::Postgres {
@@ -296,28 +294,28 @@ fn bytes_of(rows: &[Row]) -> usize {
     rows.iter().flatten().map(|cell| cell.as_bytes().len()).sum()
 }
 
-/// What becomes of rows that are there already.
+/// How a write treats existing rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// One with the same or a higher version stays as it is, others are written over.
+    /// Rows with a lower version are overwritten. The others are unchanged.
     Upsert,
-    /// They stay as they are, and the number of rows touched tells.
+    /// They are unchanged. The number of affected rows shows how many were new.
     Absent,
-    /// None is: the statement fails.
+    /// None may exist, or the statement fails.
     New,
     /// They are updated by this conflict clause.
     Merge(&'static str),
 }
 
 impl Manner {
-    /// Whether somebody wants to know how many rows were touched.
+    /// Returns whether the caller needs the number of affected rows.
     pub(crate) fn counts(self) -> bool {
         self == Self::Absent
     }
 }
 
 impl Table {
-    /// The statement that writes rows, and its parameters.
+    /// Returns the statement that writes rows, and its parameters.
     pub(crate) fn write(&self, manner: Manner, engine: Engine, rows: Vec<Row>) -> (String, Vec<Value>) {
         let sources = match engine {
             Engine::Sqlite if self.is_small() => return self.write_small(manner, rows),
@@ -344,11 +342,11 @@ impl Table {
         }
     }
 
-    /// Rows without anything large come as key rows, so that there is one text for any number of them: SQLite runs several
-    /// statements as one text, and there would be too many different ones to keep.
+    /// Passes small rows as key rows, so that one text serves any number of them. SQLite runs several statements as one
+    /// text, and the combinations would overflow the statement cache.
     fn write_small(&self, manner: Manner, rows: Vec<Row>) -> (String, Vec<Value>) {
         let (source, values) = row_source(Engine::Sqlite, self.columns, rows);
-        // Without a condition "ON CONFLICT" would be read as that of a join.
+        // Without a `WHERE`, SQLite would parse `ON CONFLICT` as a join condition.
         let sources = format!("SELECT * FROM {source} WHERE true");
         let text = match manner {
             Manner::Upsert => self.upsert(Engine::Sqlite, &sources),
@@ -359,7 +357,7 @@ impl Table {
         (text, values)
     }
 
-    /// `VALUES` with so many rows of parameters.
+    /// Returns `VALUES` with this many rows of placeholders.
     fn placeholders(&self, rows: usize) -> String {
         let row = format!("({})", vec!["?"; self.columns.len()].join(","));
         format!("VALUES {}", vec![row.as_str(); rows].join(","))
@@ -373,8 +371,8 @@ impl Table {
         let mut text = self.insert(sources);
         let others = &self.columns[self.key_columns..];
         if engine == Engine::MySql {
-            // Evaluated from left to right, so the version, which all others look at, is set last. VALUES() is
-            // understood by MariaDB and MySQL alike.
+            // Assignments run from left to right, so the version, which all others read, is set last. Both MariaDB and
+            // MySQL support `VALUES()`.
             let set: Vec<String> = others
                 .iter()
                 .map(|column| {
@@ -421,8 +419,8 @@ impl Table {
         .collect()
     }
 
-    /// The key of a row behind its slot, as it stands in the change table and in checkpoints: numbers big-endian
-    /// with the sign bit turned, so that bytewise order is the order of the rows.
+    /// Encodes a row's key without its slot, for the change table and checkpoints. Numbers are big-endian with the sign
+    /// bit flipped, so that byte order is row order.
     pub(crate) fn row_key(&self, row: &[Cell]) -> Vec<u8> {
         let mut key = Vec::with_capacity(48);
         for (cell, column) in row.iter().zip(self.key()).skip(1) {
@@ -442,7 +440,7 @@ impl Table {
         key
     }
 
-    /// The cells of a key made by [`Self::row_key`], without the slot; `None` if the length does not fit.
+    /// Decodes the result of [`Self::row_key`]. Returns `None` if its length is wrong.
     pub(crate) fn parse_row_key(&self, mut key: &[u8]) -> Option<Row> {
         let mut cells = Vec::with_capacity(self.key_columns);
         for column in self.key().iter().skip(1) {

@@ -1,4 +1,4 @@
-//! The databases of a cluster as one node sees them: named, opened lazily, shared by cheap handles.
+//! One node's handles to the cluster's databases. They are named, connect lazily and are cheap to clone.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,15 +25,13 @@ use crate::sql::topology::Topology;
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
 
-/// The ranges of a database as last seen, `[from, to)` in order: a guess that tells which fence to take.
+/// The cached ranges of a database, as `[from, to)` in order. It is only a hint for which fence to take.
 pub(crate) type Layout = Arc<Vec<(Slot, Slot)>>;
 
-/// What a store is opened with.
 #[derive(Debug)]
 pub struct StoreConfig {
-    /// The cluster's id; a database is bound to the first one that uses it.
+    /// The cluster's ID. A database is bound to the first cluster that uses it.
     pub cluster: String,
-    /// The derived keys.
     pub keys: StorageKeys,
 }
 
@@ -48,7 +46,7 @@ pub(crate) struct Shared {
     pub(crate) cluster: String,
     pub(crate) keys: StorageKeys,
     pub(crate) announce: Announce,
-    /// By which rule accounts get their ids; nothing for who makes none.
+    /// The hash of the rule that derives account IDs; `None` for a store that creates no accounts.
     pub(crate) account_rule: Option<RowKey>,
     features: FeatureGate,
     /// The newest key generation that any database has shown as active.
@@ -65,6 +63,16 @@ pub(crate) struct Shared {
 pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::Bytes>;
 
 /// One database. Cloning is cheap.
+///
+/// # Errors
+/// Every operation can fail with an error of the connection or the engine, such as [`StoreError::Unreachable`],
+/// [`StoreError::Timeout`] or [`StoreError::Contention`]. The documentation of a method lists only its other errors.
+///
+/// An operation that takes one [`Epoch`](tim_core::id::Epoch) fails with [`StoreError::FenceRefused`] if the fence of
+/// its range refuses it. One that returns [`Admitted`](crate::Admitted) items reports a refusal per item instead.
+///
+/// A failed transaction has changed nothing, except after [`StoreError::CommitInDoubt`], when it may have committed. An
+/// operation that is documented as safe to repeat can then be called again. For the others, read the state first.
 #[derive(Clone)]
 pub struct Database {
     pub(crate) inner: Arc<Inner>,
@@ -111,19 +119,20 @@ impl fmt::Debug for Database {
 }
 
 impl Store {
-    /// Makes a store without connecting to anything.
+    /// Creates a store without connecting.
     #[must_use]
     pub fn new(config: StoreConfig) -> Self {
         Self::announcing(config, Announce::default())
     }
 
-    /// [`Self::new`], and messages leave events in the outbox.
+    /// Like [`Self::new`], and the writes that `announce` selects add events to the outbox.
     #[must_use]
     pub fn announcing(config: StoreConfig, announce: Announce) -> Self {
         Self::of(config, announce, None)
     }
 
-    /// [`Self::announcing`], for who makes accounts: a database whose accounts have their ids by another rule is refused.
+    /// Like [`Self::announcing`], for a store that creates accounts. It refuses a database whose account IDs derive
+    /// from another rule.
     #[must_use]
     pub fn with_accounts(config: StoreConfig, announce: Announce, rule: &[u8]) -> Self {
         let rule = config.keys.account_rule(rule);
@@ -185,8 +194,8 @@ impl Store {
         Ok(())
     }
 
-    /// Adds a database, or gives it another DSN. Handles that were given out before go on with the old one.
-    /// Does not connect: see [`Database::prepare`].
+    /// Adds a database, or replaces its DSN. Existing handles keep the old one. It does not connect; see
+    /// [`Database::prepare`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
@@ -215,17 +224,17 @@ impl Store {
         }
     }
 
-    /// Takes a database out again, so that nobody uses it; whoever has a handle goes on with it.
+    /// Removes a database. Existing handles keep working.
     pub fn remove(&self, name: &DatabaseName) {
         if let Ok(mut databases) = self.databases.write() {
             databases.remove(name);
         }
     }
 
-    /// A database by its name.
+    /// Returns a database by its name.
     ///
     /// # Errors
-    /// [`StoreError::UnknownDatabase`] when none of that name was added.
+    /// [`StoreError::UnknownDatabase`] if none of that name was added.
     pub fn database(&self, name: &DatabaseName) -> Result<Database, StoreError> {
         self.databases
             .read()
@@ -236,7 +245,7 @@ impl Store {
             })
     }
 
-    /// The names of all databases, in order.
+    /// Returns the names of all databases, sorted.
     #[must_use]
     pub fn databases(&self) -> Vec<DatabaseName> {
         self.databases
@@ -245,7 +254,7 @@ impl Store {
             .unwrap_or_default()
     }
 
-    /// Closes every connection; a SQLite file is checkpointed by that.
+    /// Closes every connection, which checkpoints SQLite files.
     pub async fn close(&self) {
         let databases: Vec<Database> = self
             .databases
@@ -296,25 +305,24 @@ impl Database {
         )
     }
 
-    /// The name in the specification.
+    /// Returns the name in the configuration.
     #[must_use]
     pub fn name(&self) -> &DatabaseName {
         &self.inner.name
     }
 
-    /// The family of engines.
     #[must_use]
     pub fn engine(&self) -> Engine {
         self.inner.dsn.engine()
     }
 
-    /// Where it is, without any secret.
+    /// Returns the database's location, without any secret.
     #[must_use]
     pub fn place(&self) -> &str {
         self.inner.dsn.place()
     }
 
-    /// How homes are chosen in its ranges: SQLite has one writer.
+    /// Returns how homes are placed for its ranges. A SQLite file has one writer, and so one home.
     #[must_use]
     pub fn home_placement(&self) -> HomePlacement {
         match self.engine() {
@@ -323,7 +331,7 @@ impl Database {
         }
     }
 
-    /// Statements sent since it was opened; tests count by it what a batch costs.
+    /// Returns the number of statements sent since it was opened. Tests use it to measure the cost of a batch.
     #[must_use]
     pub fn statements_sent(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
@@ -341,7 +349,7 @@ impl Database {
         self.inner.connections.close().await;
     }
 
-    /// Seals a value for its place.
+    /// Encrypts a value for its cell.
     pub(crate) fn seal(&self, place: Place<'_>, plain: &[u8]) -> Result<Vec<u8>, StoreError> {
         let database = || self.name().clone();
         let table = place.table.name;
@@ -365,7 +373,7 @@ impl Database {
             })
     }
 
-    /// Opens a value that was sealed for its place.
+    /// Decrypts the value of a cell.
     pub(crate) fn open_sealed(&self, place: Place<'_>, sealed: Vec<u8>) -> Result<Vec<u8>, StoreError> {
         self.keys().seal.open(place, sealed).map_err(|error| match error {
             Unsealable::TooNew(level) => StoreError::RowTooNew {
@@ -425,7 +433,7 @@ impl Database {
         &self.inner.plans
     }
 
-    /// A statement as the engine takes it.
+    /// Builds a statement with the engine's placeholders.
     pub(crate) fn statement(&self, text: &str, values: Vec<Value>) -> Statement {
         Statement::from_sql_and_values(self.backend(), placeholders(self.engine(), text), values)
     }
@@ -434,7 +442,7 @@ impl Database {
         count(&self.inner.statements);
     }
 
-    /// The span of one statement, named as the OpenTelemetry conventions ask; never with values.
+    /// Returns the span of one statement, named by the OpenTelemetry conventions. It never includes values.
     pub(crate) fn statement_span(&self, summary: Summary) -> Span {
         tracing::debug_span!(
             "statement",
@@ -457,7 +465,7 @@ impl Database {
         self.driver_error(error.into())
     }
 
-    /// What a driver's error before the commit means.
+    /// Converts a driver's error that occurred before the commit.
     pub(crate) fn driver_error(&self, reason: DriverError) -> StoreError {
         let (database, place) = (self.name().clone(), self.place().to_owned());
         match reason.fault {
@@ -494,12 +502,13 @@ impl Database {
         }
     }
 
-    /// What a driver's error during the commit means: a server that answers has rolled back, a broken connection
-    /// leaves it open.
+    /// Converts a driver's error during the commit. A server that responds has rolled back; a broken connection leaves
+    /// the outcome unknown.
     pub(crate) fn commit_error(&self, reason: DriverError) -> StoreError {
         match reason.fault {
             Fault::Contention | Fault::Full | Fault::Denied | Fault::Stalled => self.driver_error(reason),
-            // Its file works, so it has not committed: what was written last goes with the commit, and was refused.
+            // The file is reachable, so nothing was committed: SQLite rejected one of the deferred writes that are sent
+            // with the commit.
             Fault::Other if self.engine() == Engine::Sqlite => self.driver_error(reason),
             _ => StoreError::CommitInDoubt {
                 database: self.name().clone(),

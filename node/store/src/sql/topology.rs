@@ -9,7 +9,6 @@ use crate::store::{Database, Shared, Store};
 /// This data centre and its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topology {
-    /// This data centre.
     pub own: DataCenterNumber,
     /// The other data centres that are not retired.
     pub peers: Vec<DataCenterNumber>,

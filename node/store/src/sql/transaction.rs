@@ -1,5 +1,5 @@
-//! One transaction at one database: statements with limits and spans, fences, change notes, and an end whose outcome
-//! is known or honestly unknown.
+//! A transaction on one database. It runs statements with timeouts and spans, holds fences, records changes for a
+//! repartition, and reports when the outcome of its commit is unknown.
 
 mod backoff;
 mod sqlite;
@@ -23,27 +23,25 @@ use crate::schema::{CHANGE, Table};
 use crate::statement::{Cell, MAX_FEW_ROWS, Manner, Row, piece};
 use crate::store::Database;
 
-/// What a statement is called in spans: `db.query.summary` of the OpenTelemetry conventions.
+/// A statement's name in spans: `db.query.summary` of the OpenTelemetry conventions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Summary {
     pub(crate) operation: &'static str,
     pub(crate) table: &'static str,
 }
 
-/// A statement on `table`.
 pub(crate) const fn summary(operation: &'static str, table: &'static str) -> Summary {
     Summary { operation, table }
 }
 
-/// How it is carried out.
+/// The connection of a transaction.
 enum Inner {
-    /// On a pooled connection to PostgreSQL or MySQL.
+    /// A pooled connection to PostgreSQL or MySQL.
     Server(Mutex<Lease>),
-    /// By turns of SQLite's thread.
     Sqlite(SqliteTransaction),
 }
 
-/// A transaction under way.
+/// An open transaction.
 pub(crate) struct Transaction {
     inner: Inner,
     pub(crate) database: Database,
@@ -59,7 +57,7 @@ impl Transaction {
         self.database.engine()
     }
 
-    /// Runs a query; `?` are the parameters.
+    /// Runs a query with `?` as placeholders.
     pub(crate) async fn rows(
         &self,
         summary: Summary,
@@ -70,7 +68,7 @@ impl Transaction {
         self.rows_unexplained(summary, text, values).await
     }
 
-    /// [`Self::rows`] of a text whose parts were explained.
+    /// [`Self::rows`] for a text whose statements have been explained.
     pub(crate) async fn rows_unexplained(
         &self,
         summary: Summary,
@@ -105,13 +103,13 @@ impl Transaction {
         response.map_err(|error| self.database.driver_error(error))
     }
 
-    /// Notes the plan of a statement where that was asked for.
+    /// Records a statement's plan if recording is on.
     #[cfg_attr(
         not(feature = "explain"),
         allow(
             clippy::unused_async,
             unused_variables,
-            reason = "without the feature there is nothing to ask"
+            reason = "without the feature the body is empty"
         )
     )]
     pub(crate) async fn explain(
@@ -129,7 +127,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Runs a statement; the number of rows it touched.
+    /// Runs a statement and returns the number of affected rows.
     pub(crate) async fn run(
         &self,
         summary: Summary,
@@ -140,7 +138,7 @@ impl Transaction {
         Ok(self.run_unexplained(summary, text, values).await?.touched)
     }
 
-    /// Runs a statement before the next one whose answer counts, or with the commit: at a server at once.
+    /// On SQLite, defers a statement until the next query or the commit. On a server, runs it at once.
     async fn run_later(&self, summary: Summary, text: &str, values: Vec<Value>) -> Result<(), StoreError> {
         let Inner::Sqlite(inner) = &self.inner else {
             self.run(summary, text, values).await?;
@@ -174,18 +172,18 @@ impl Transaction {
         }
     }
 
-    /// Writes rows; those that are there with the same or a higher version stay. Notes the changes where a copy is
-    /// under way.
+    /// Writes rows, keeping existing ones with the same or a higher version. Records the changes in a range that is
+    /// being copied.
     pub(crate) async fn upsert(&mut self, table: &'static Table, rows: Vec<Row>) -> Result<(), StoreError> {
         self.note_changes(table, &rows);
         self.write(table, rows, Manner::Upsert).await?;
         Ok(())
     }
 
-    /// Writes rows that are not there yet, which was seen under the locks that this transaction holds.
+    /// Inserts rows that this transaction has found absent under its locks.
     ///
     /// # Errors
-    /// [`StoreError::Contention`], or what the engine says, where one is there all the same.
+    /// [`StoreError::Contention`], or the engine's error, if one exists anyway.
     pub(crate) async fn insert_new(
         &mut self,
         table: &'static Table,
@@ -196,7 +194,8 @@ impl Transaction {
             self.note_changes(table, &rows);
             self.write(table, rows, Manner::New).await?;
         } else if self.insert_absent(table, rows).await? != expected {
-            // No statement may abort the transaction of a server, so it is given up here, to be decided anew.
+            // A constraint violation would abort a server's transaction with an engine error. Contention makes the
+            // caller retry.
             return Err(StoreError::Contention {
                 database: self.database.name().clone(),
                 attempts: 1,
@@ -205,7 +204,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes rows that are not there yet; how many were not.
+    /// Inserts the rows that do not exist yet, and returns their number.
     pub(crate) async fn insert_absent(
         &mut self,
         table: &'static Table,
@@ -215,7 +214,7 @@ impl Transaction {
         self.write(table, rows, Manner::Absent).await
     }
 
-    /// Writes rows without noting them: copies, and the notes themselves.
+    /// Writes rows without change records: the copies of a repartition, and the records themselves.
     pub(crate) async fn upsert_quietly(
         &self,
         table: &'static Table,
@@ -226,7 +225,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes rows; how many were touched, of those whose number counts.
+    /// Writes rows. Returns the number of affected rows, which is complete only if [`Manner::counts`].
     pub(crate) async fn write(
         &self,
         table: &'static Table,
@@ -243,7 +242,7 @@ impl Transaction {
         mut rows: Vec<Row>,
         manner: Manner,
     ) -> Result<u64, StoreError> {
-        // One order for all writers, so that two batches cannot wait for each other.
+        // One lock order for all writers, so that two batches cannot deadlock.
         rows.sort_unstable_by(|one, other| one[..table.key_columns].cmp(&other[..table.key_columns]));
         let mut touched = 0;
         while !rows.is_empty() {
@@ -251,7 +250,7 @@ impl Transaction {
             let rest = rows.split_off(piece);
             let (text, values) = table.write(manner, self.engine(), std::mem::replace(&mut rows, rest));
             let summary = summary("INSERT", table.name);
-            // Many rows are not kept in memory until the end.
+            // Large writes are not deferred, so that they do not stay in memory until the commit.
             if manner.counts() || piece > MAX_FEW_ROWS {
                 touched += self.run(summary, &text, values).await?;
             } else {
@@ -261,7 +260,7 @@ impl Transaction {
         Ok(touched)
     }
 
-    /// Notes a row that was written by a statement of its own; `row` holds at least the key.
+    /// Records the change of a row that a custom statement has written. `row` holds at least the key.
     pub(crate) fn note_change(&mut self, table: &'static Table, row: &[Cell], version: i64) {
         let mut noted = row.to_vec();
         noted.push(Cell::Number(version));
@@ -287,14 +286,14 @@ impl Transaction {
         }
     }
 
-    /// Commits.
+    /// Writes the change records and commits.
     ///
     /// # Errors
-    /// [`StoreError::CommitInDoubt`] when the answer was lost; anything else means that nothing was changed.
+    /// [`StoreError::CommitInDoubt`] if the response was lost. After any other error, nothing was changed.
     pub(crate) async fn commit(mut self) -> Result<(), StoreError> {
         let changes = std::mem::take(&mut self.changes);
         if !changes.is_empty() {
-            // A row may have been written twice; the engines refuse one key twice in one upsert.
+            // A row may have been written twice, and the engines reject a duplicate key within one upsert.
             let mut changes = changes;
             changes.sort_by(|one, other| {
                 (
@@ -323,26 +322,27 @@ impl Transaction {
         committed.map_err(|error| database.commit_error(error))
     }
 
-    /// Gives the transaction up. Its outcome is certain: nothing.
+    /// Rolls back. Nothing is changed, even if that fails.
     pub(crate) async fn rollback(self) {
         let Self { inner, database, .. } = self;
         let rolled_back = match inner {
             Inner::Server(lease) => lease.into_inner().rollback().await,
             Inner::Sqlite(inner) => database.limited(inner.rollback()).await,
         };
-        // A failure here changes nothing: what was not committed goes with the connection.
+        // The server discards an uncommitted transaction when its connection closes.
         if let Err(error) = rolled_back {
             tracing::debug!(database = %database.name(), %error, "failed to roll back");
         }
     }
 }
 
-/// Work inside a transaction; called again with a fresh one when the first met other writers.
+/// The body of a transaction. Each retry calls it with a new one.
 pub(crate) type Work<'a, T> =
     dyn Fn(Transaction) -> BoxFuture<'a, Result<(Transaction, T), StoreError>> + Sync + 'a;
 
 impl Database {
-    /// Begins a transaction: for writing with SQLite's file held from its first statement on, for reading as one snapshot there.
+    /// Begins a transaction. On SQLite, a writer locks the file from its first statement on, and a reader sees one
+    /// snapshot.
     pub(crate) async fn begin(&self, access: Access) -> Result<Transaction, StoreError> {
         self.begin_isolated(access, Isolation::Session).await
     }
@@ -388,8 +388,8 @@ impl Database {
         }
     }
 
-    /// Runs `work` in a transaction and commits; repeats it while it meets other writers or a connection that died
-    /// before the commit.
+    /// Runs `work` in a transaction and commits it. Retries after contention, or if the connection broke before the
+    /// commit.
     pub(crate) async fn transact<'a, T: Send>(
         &'a self,
         access: Access,
@@ -409,7 +409,7 @@ impl Database {
         let transaction = self.begin(access).await?;
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
         let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
-        // On an error the transaction is dropped inside, which rolls it back before the connection is used again.
+        // On an error, `work` drops the transaction, which rolls it back before the connection is reused.
         let (transaction, value) = work(transaction).await?;
         if unknown_keys() != unknown_before {
             Box::pin(transaction.rule_out_missing_key(keys_before)).await?;
@@ -422,7 +422,7 @@ impl Database {
     }
 }
 
-/// Shared by the handles of one database.
+/// Increments a counter that the handles of one database share.
 pub(crate) fn count(counter: &std::sync::atomic::AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }

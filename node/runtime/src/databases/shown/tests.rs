@@ -1,4 +1,4 @@
-//! Long runs that an account is not shown, in a real database.
+//! Reads over long runs of invisible entries, on SQLite.
 
 use super::*;
 use bytes::Bytes;
@@ -17,14 +17,14 @@ const EPOCH: Epoch = Epoch(1);
 const NOW_NS: i64 = 1_700_000_000_000_000_000;
 /// Accounts that join while the founder is away.
 const JOINS: usize = 5_000;
-/// What an offline batch takes.
+/// Entries in one batch of offline messages.
 const BATCH: u32 = 10;
 
 fn account(name: &str) -> AccountId {
     AccountId::new(name).unwrap()
 }
 
-/// An open room in a database of its own.
+/// An open room in its own database.
 struct Room {
     database: Database,
     conversation: ConversationId,
@@ -122,7 +122,7 @@ impl Room {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_leads_a_room_passes_over_thousands_of_joins_at_once() {
+async fn founder_skips_thousands_of_joins_in_two_fetches() {
     let founder = account("founder");
     let mut room = Room::of(&founder).await;
     let joining: Vec<AccountId> = (0..JOINS).map(|number| account(&format!("m{number}"))).collect();
@@ -140,7 +140,7 @@ async fn who_leads_a_room_passes_over_thousands_of_joins_at_once() {
         account: &founder,
         position: &position,
     };
-    // As a session does: it passes over what it is not shown, and asks for what is behind that.
+    // Like a session, skip the invisible entries and fetch again.
     let (mut from, mut fetches) = (Seq(0), 0);
     let next = loop {
         fetches += 1;

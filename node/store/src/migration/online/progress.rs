@@ -31,9 +31,6 @@ fn now_ms(engine: Engine) -> &'static str {
 
 impl Database {
     /// Whether an online migration is complete. Code may rely on its index or values only then.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn is_migrated(&self, step: &Step) -> Result<bool, StoreError> {
         if !step.applies_to(self.engine()) {
             return Ok(true);

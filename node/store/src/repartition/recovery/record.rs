@@ -8,7 +8,7 @@ use tim_core::repartition::{Direction, OperationId, Plan};
 
 use crate::fence::{Fence, FenceState};
 
-/// How far a repartition has come, in order.
+/// The stages of a repartition, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     /// The source serves the range and records changes.

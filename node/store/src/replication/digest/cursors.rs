@@ -29,7 +29,6 @@ pub struct KeyedCursor {
 }
 
 impl KeyedCursor {
-    /// Returns its conversation.
     #[must_use]
     pub fn conversation(&self) -> &ConversationId {
         &self.conversation
@@ -38,9 +37,6 @@ impl KeyedCursor {
 
 impl Database {
     /// Returns what to mark as owed for cursors of one partition. Omits those whose account has left no other trace.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn cursor_subjects(
         &self,
         epoch: Epoch,

@@ -40,9 +40,7 @@ fn is_cleared(row: &Row) -> bool {
 
 impl Database {
     /// Records what a peer has acknowledged of conversations; see [`Settled`]. Rows in a range that accepts no writes stay owed.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn settle_owed(
         &self,
         peer: impl Into<OwedPeer>,
@@ -73,10 +71,7 @@ impl Database {
     }
 
     /// Clears listed rows of cursors, member states or accounts, once the peer has acknowledged the state that was read after the listing.
-    /// A row that was marked again stays, and counts as owed from now.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// A row that was marked again stays, and counts as owed from now. Safe to repeat.
     pub async fn clear_owed(&self, owed: &[Owed]) -> Result<(), StoreError> {
         let keys: Vec<OwedKey> = owed.iter().map(|owed| owed.key).collect();
         let now_ns = wall_ns();
@@ -90,10 +85,7 @@ impl Database {
         .await
     }
 
-    /// Clears everything that is owed to a retired peer.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Clears everything that is owed to a retired peer. Safe to repeat.
     pub async fn drop_owed(&self, peer: impl Into<OwedPeer>) -> Result<(), StoreError> {
         let peer = self.peer_key(peer);
         for kind in [CLEARED].into_iter().chain(OwedKind::ALL.map(|kind| kind as i16)) {
@@ -102,10 +94,7 @@ impl Database {
         Ok(())
     }
 
-    /// Deletes a peer's rows that were cleared while their range was being copied.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Deletes a peer's rows that were cleared while their range was being copied. Safe to repeat.
     pub async fn purge_owed(&self, peer: impl Into<OwedPeer>) -> Result<(), StoreError> {
         self.scan_owed(self.peer_key(peer), CLEARED, &|_, _| ()).await
     }

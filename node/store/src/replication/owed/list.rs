@@ -24,7 +24,6 @@ pub(super) const COUNTED_MAX: u32 = 100_000;
 /// The order of a listing, by the time since which a row is owed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OwedOrder {
-    /// Newest first.
     Newest,
     /// Oldest first, after an [`Owed::position`].
     Oldest(Option<OwedPosition>),
@@ -33,9 +32,7 @@ pub enum OwedOrder {
 /// A page of owed rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OwedQuery<P = DataCenterNumber> {
-    /// The peer.
     pub peer: P,
-    /// The kind of subject.
     pub kind: OwedKind,
     /// The order and the start.
     pub order: OwedOrder,
@@ -66,9 +63,6 @@ pub struct Backlog {
 
 impl Database {
     /// Lists owed rows in the ranges that this database serves. A damaged row is logged and left out.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn owed(&self, query: OwedQuery<impl Into<OwedPeer>>) -> Result<Vec<Owed>, StoreError> {
         let query = query.generalise();
         self.transact(Access::Read, &move |transaction| {
@@ -81,9 +75,6 @@ impl Database {
     }
 
     /// Counts the rows that are owed to a peer.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn backlog(&self, peer: impl Into<OwedPeer>) -> Result<Backlog, StoreError> {
         let peer = self.peer_key(peer);
         self.transact(Access::Read, &move |transaction| {

@@ -37,7 +37,7 @@ const WIDEN_MYSQL: &str = "ON DUPLICATE KEY UPDATE \
     since_ns = IF(kind = 0, VALUES(since_ns), since_ns), \
     kind = VALUES(kind), version = version + 1";
 
-/// How much of a conversation [`Database::mark_owed`] makes owed.
+/// The part of a conversation that [`Database::mark_owed`] marks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resend {
     /// The newest entry. The sender goes back from there if the peer lacks more.
@@ -98,9 +98,7 @@ impl Marks {
 
 impl Database {
     /// Makes subjects owed to one peer. Skips those whose range this database does not accept writes for.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// Safe to repeat.
     pub async fn mark_owed(
         &self,
         peer: impl Into<OwedPeer>,
@@ -172,7 +170,7 @@ impl Transaction {
         };
         self.write(&OWED, marks.rows.into_values().collect(), Manner::Merge(clause))
             .await?;
-        // A change record needs the row's new version, which only the database knows.
+        // A change record needs the row's new version, which the database has computed.
         let written: Vec<Row> = self.lock_owed(&copied).await?.into_values().collect();
         self.note_changes(&OWED, &written);
         Ok(())

@@ -21,7 +21,6 @@ use crate::transaction::summary;
 /// A listed row of [`OwedPeer::Router`], and the clusters that it is owed to.
 #[derive(Debug, Clone)]
 pub struct Routed {
-    /// The row.
     pub row: Owed,
     /// Each cluster with its first and last owed entry. Without any, the row is only cleared.
     pub to: Vec<(ClusterId, Seq, Seq)>,
@@ -29,10 +28,7 @@ pub struct Routed {
 
 impl Database {
     /// Replaces rows of the router with rows of clusters, in one transaction. What was marked after the listing stays owed to
-    /// the router, and so do rows in a range that accepts no writes.
-    ///
-    /// # Errors
-    /// Any of the database. Safe to repeat.
+    /// the router, and so do rows in a range that accepts no writes. Safe to repeat.
     pub async fn route_owed(&self, routed: &[Routed]) -> Result<(), StoreError> {
         let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
         let now_ns = wall_ns();
@@ -60,9 +56,6 @@ impl Database {
     }
 
     /// Returns the clusters that have rows here, cleared or not. It takes one index lookup per cluster.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn owed_clusters(&self) -> Result<Vec<ClusterId>, StoreError> {
         let text = "SELECT subject, peer, sealed FROM tim_owed WHERE peer > ? \
                     ORDER BY peer, kind, since_ns, subject LIMIT 1";
@@ -97,9 +90,6 @@ impl Database {
     }
 
     /// Returns the recipients that a signed conversation's events are owed to.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn owed_peers(
         &self,
         conversation: &ConversationId,
@@ -130,9 +120,6 @@ impl Database {
     }
 
     /// Counts the rows of all recipients, up to 100,000.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn total_backlog(&self) -> Result<Backlog, StoreError> {
         let rows = self
             .transact(Access::Read, &move |transaction| {
@@ -161,9 +148,6 @@ impl Database {
 
     /// Lists the replicated conversations in the served ranges, in key order after `after`. Damaged rows are left out, and the
     /// list ends with an empty page.
-    ///
-    /// # Errors
-    /// Any of the database.
     pub async fn replicated_conversations(
         &self,
         after: Option<ConversationId>,

@@ -65,9 +65,7 @@ impl Checkpoint {
 
 impl Database {
     /// Makes `token` the only one that may write copies to this database, and returns the database's checkpoint.
-    ///
-    /// # Errors
-    /// Any of the database. It may be repeated.
+    /// Safe to repeat.
     pub async fn claim_copy(&self, token: CopyToken) -> Result<Checkpoint, StoreError> {
         let conflict = match self.engine() {
             Engine::MySql => "ON DUPLICATE KEY UPDATE rows_copied = VALUES(rows_copied)",

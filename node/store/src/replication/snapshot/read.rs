@@ -24,7 +24,7 @@ type Tables = Vec<(&'static Table, Vec<Row>)>;
 /// A conversation's slot and key.
 type Key = (Slot, RowKey);
 
-/// What follows one page of a large conversation.
+/// The step after one page of a large conversation.
 enum Then {
     Part(Part),
     Complete,
@@ -34,10 +34,11 @@ enum Then {
 impl Database {
     /// Reads the page at `position`, without rows from slot `until` on.
     ///
-    /// Returns `None` if the partly copied conversation has lost entries meanwhile. The copy then resumes from its checkpoint.
+    /// Returns `None` if the partly copied conversation has lost entries meanwhile. The copy then resumes from its
+    /// checkpoint.
     ///
     /// # Errors
-    /// [`StoreError::FenceRefused`], [`StoreError::CorruptRow`], or any of the database.
+    /// [`StoreError::CorruptRow`] for a row that cannot be decoded.
     pub async fn read_snapshot(
         &self,
         epoch: Epoch,
@@ -259,7 +260,7 @@ impl Transaction {
         row.annotations
             .edits
             .retain(|_, seq| seq.0 <= head.unsigned_abs());
-        // The copy will store a later reaction at another place.
+        // The copy will store a later reaction at another position.
         let reactions = &mut row.annotations.reactions;
         reactions.retain(|_, reaction| reaction.seq.is_none_or(|seq| seq.0 <= head.unsigned_abs()));
         self.database.encode_annotation_row(&row)

@@ -17,10 +17,7 @@ use crate::transaction::Transaction;
 impl Database {
     /// Stores a page together with its checkpoint. Conversations that are already complete stay as they are.
     ///
-    /// Returns false, and stores nothing, unless `token` owns the copy.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. It may be repeated.
+    /// Returns false, and stores nothing, unless `token` owns the copy. Safe to repeat.
     pub async fn write_snapshot(
         &self,
         epoch: Epoch,
@@ -53,10 +50,7 @@ impl Database {
     }
 
     /// Deletes one piece of the conversation that an earlier attempt left incomplete. The next source may order its entries
-    /// differently. Returns `None` unless `token` owns the copy.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. It may be repeated.
+    /// differently. Returns `None` unless `token` owns the copy. Safe to repeat.
     pub async fn discard_partial_copy(
         &self,
         epoch: Epoch,
@@ -79,10 +73,7 @@ impl Database {
     }
 
     /// Adds the conversations in a page of a peer's lists to the local lists, except those of deleted accounts. Returns how
-    /// many were missing.
-    ///
-    /// # Errors
-    /// [`StoreError::FenceRefused`], or any of the database. It may be repeated.
+    /// many were missing. Safe to repeat.
     pub async fn merge_lists(&self, epoch: Epoch, page: &Page) -> Result<u64, StoreError> {
         let lists = page
             .tables()

@@ -59,7 +59,7 @@ impl Abandoned {
         self.0.append(&mut later);
     }
 
-    /// Records that the server could not be asked. The sessions still count, but their waits no longer explain a failure.
+    /// Records that the check failed. The sessions still count, but their waits stop explaining a failure.
     pub(super) fn forget_waits(&mut self) {
         for session in &mut self.0 {
             session.wait = None;

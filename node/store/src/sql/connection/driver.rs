@@ -16,7 +16,6 @@ use super::within;
 /// Longest wait for sending the goodbye message before the socket is closed anyway.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// The driver's connection.
 #[derive(Debug)]
 pub(crate) enum Driver {
     Postgres(PgConnection),

@@ -28,7 +28,7 @@ const POSTGRES_FACTS: &str = "BEGIN; SELECT current_setting('transaction_read_on
     (count(*) = 3)::text, pg_backend_pid()::text FROM pg_catalog.pg_settings \
     WHERE name IN ('application_name', 'DateStyle', 'TimeZone') AND source = 'client'";
 
-/// What a pool's connections are used for.
+/// The use of a pool's connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// A partition database: it must accept writes, and needs the store's session settings.
@@ -60,7 +60,7 @@ enum Timeouts {
     MariaDb,
 }
 
-/// What the handshake has found out.
+/// The results of the handshake.
 struct Facts {
     stateless: bool,
     session: Option<u64>,
@@ -126,7 +126,7 @@ impl Connector {
     /// Connects to the first suitable host.
     pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
         for file in &self.server.files {
-            // The driver would find out in mid-handshake, and would not name the file.
+            // The driver would fail in mid-handshake, and would not name the file.
             if let Err(error) = tokio::fs::File::open(file).await {
                 return Err(DriverError::new(
                     Fault::Tls,
@@ -155,7 +155,7 @@ impl Connector {
             .iter()
             .map(|(index, error)| format!("{}: {error}", hosts[*index].place))
             .collect();
-        // A host that responded says more about the remedy than one that is down.
+        // The error of a host that responded is more useful than that of one that is down.
         let fault = [
             Fault::Unsupported,
             Fault::Denied,

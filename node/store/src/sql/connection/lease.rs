@@ -26,7 +26,7 @@ pub(crate) struct Lease {
     remains: Remains,
 }
 
-/// What a lease leaves at the server if it ends without its connection.
+/// The server state that a lease leaves behind if it ends without its connection.
 #[derive(Debug, Default)]
 pub(super) struct Remains {
     /// The server session, while it may be in a transaction.

@@ -79,7 +79,7 @@ enum Checker {
     Acquiring,
 }
 
-/// What a connection is acquired for.
+/// The reason for acquiring a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Use {
     Request,
@@ -255,7 +255,7 @@ impl Pool {
         Err(self.stalled_commit().unwrap_or_else(busy))
     }
 
-    /// Asks the server which abandoned sessions are still busy, and frees the places of the others.
+    /// Queries which abandoned sessions are still busy, and frees the places of the others.
     async fn check_abandoned(&self) {
         let requested = Instant::now();
         self.state().checker = Checker::Acquiring;

@@ -11,30 +11,30 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, S
 use super::{LIFETIME_MAX, STATEMENT_CACHE};
 use crate::fence::Access;
 
-/// Connections that read a SQLite file; one more writes. Each is a thread.
+/// Reading connections per file, besides the one writer. Each is a thread.
 const MAX_SQLITE_READERS: u32 = 4;
 
-/// Longest wait for the turn at a SQLite file's only writing connection; what waits there is this node's own.
+/// Longest wait for a connection, in particular the only writer. Only this node's requests queue for it.
 const SQLITE_TURN_LIMIT: Duration = Duration::from_secs(10);
 
-/// SQLite's own waiting for a busy file, short, since we wait ourselves with jitter and without holding a thread.
+/// SQLite's busy timeout. It is short, because the store retries with jitter and without blocking a thread.
 const SQLITE_BUSY_WAIT: Duration = Duration::from_millis(2);
 
-/// Size to which SQLite cuts its write-ahead log after a checkpoint.
+/// Size to which SQLite truncates its write-ahead log after a checkpoint.
 const SQLITE_LOG_BYTES: &str = "67108864";
 
-/// Rows of an answer that SQLite's thread makes before it waits for whoever reads them: each wait is two switches of threads.
+/// Result rows that SQLite's thread buffers before it waits for the reader. Each wait costs two context switches.
 const SQLITE_ROWS_BUFFERED: usize = 1_024;
 
-/// Page cache of the connection that writes, in KiB, negative as SQLite wants it; taken as it is needed. With its
-/// default of 2 MiB, a busy file's index pages are read again for every batch.
+/// The writer's page cache, allocated on demand. A negative value is in KiB. With the default of 2 MiB, a busy file's
+/// index pages are read again for every batch.
 const SQLITE_WRITER_CACHE: &str = "-16384";
 
-/// Page cache of each connection that reads: small, as what it holds the system's cache holds, too.
+/// Each reader's page cache. It is small, because the operating system caches the same pages.
 const SQLITE_READER_CACHE: &str = "-128";
 
-/// Pages of the write-ahead log after which SQLite copies them into the file. Larger than its default of 1,000: a
-/// checkpoint under load costs syncs of its own.
+/// Pages in the write-ahead log that trigger a checkpoint. It is above the default of 1,000, because each checkpoint
+/// costs extra syncs under load.
 const SQLITE_CHECKPOINT_PAGES: &str = "4000";
 
 /// The pools of one file.
@@ -53,7 +53,7 @@ impl SqlitePools {
         }
     }
 
-    /// The pool for this kind of work.
+    /// Returns the pool for reading or for writing.
     pub(crate) fn of(&self, access: Access) -> DatabaseConnection {
         let [readers, writer] = &*self.pools.read().unwrap_or_else(PoisonError::into_inner);
         match access {
@@ -99,10 +99,10 @@ fn open(path: &Path, writes: bool) -> DatabaseConnection {
                 SQLITE_READER_CACHE
             },
         )
-        // What goes is overwritten, also in pages that fall free: sealed text would stay in them until somebody needs the page, and
-        // opens with the storage key. It costs 4 % of the messages per second.
+        // Overwrites deleted data. Ciphertext would otherwise stay in free pages until they are reused, and the storage
+        // key decrypts it. It costs 4 % of the message throughput.
         .pragma("secure_delete", "ON")
-        // What a statement may have to undo stays in memory: it went through a file of its own in every commit.
+        // Keeps statement journals in memory. Otherwise every commit writes a temporary file.
         .pragma("temp_store", "MEMORY")
         .row_buffer_size(SQLITE_ROWS_BUFFERED)
         .pragma("query_only", if writes { "OFF" } else { "ON" })
@@ -111,9 +111,9 @@ fn open(path: &Path, writes: bool) -> DatabaseConnection {
     SqlxSqliteConnector::from_sqlx_sqlite_pool(limits(connections).connect_lazy_with(options))
 }
 
-/// Connections that nobody uses stay: the task of sqlx 0.9.0 that would close them can miscount, and then spins for ever on
-/// a thread that other tasks wait for (transact-rs/sqlx#3645, mended behind that version). Without idle time and life time
-/// there is no such task.
+/// Idle connections stay open. In sqlx 0.9.0, the task that closes them can miscount and then spin for ever, blocking a
+/// runtime thread (transact-rs/sqlx#3645, fixed after that version). Without an idle timeout and a maximum lifetime,
+/// that task is not started.
 fn limits(connections: u32) -> SqlitePoolOptions {
     SqlitePoolOptions::new()
         .max_connections(connections)
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_pool_has_the_task_that_may_never_end() {
+    fn pool_options_start_no_reaper_task() {
         let options = limits(1);
         assert_eq!(
             (options.get_idle_timeout(), options.get_max_lifetime()),

@@ -81,7 +81,7 @@ fn shared_options(url: &Url, server: &mut Server) -> Result<MySqlConnectOptions,
     }
     match options.get_ssl_mode() {
         MySqlSslMode::Disabled => server.files.clear(),
-        // Naming a CA asks for verification.
+        // Naming a CA implies verification.
         MySqlSslMode::Preferred | MySqlSslMode::Required if has_ca => {
             options = options.ssl_mode(MySqlSslMode::VerifyCa);
         }

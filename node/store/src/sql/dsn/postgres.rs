@@ -15,7 +15,7 @@ const SUPPORTED: &str = "sslmode, sslrootcert, sslcert, sslkey, host, hostaddr, 
     target_session_attrs, connect_timeout, application_name, options, keepalives_idle, keepalives_interval, \
     keepalives_count, tcp_user_timeout, pgbouncer, statement-cache-capacity";
 
-/// What the parameters say.
+/// The parsed parameters.
 #[derive(Default)]
 struct Settings {
     server: Server,
@@ -137,7 +137,7 @@ impl Settings {
         self.server.needs_file(path);
     }
 
-    /// Naming a CA asks for verification, unless TLS is disabled.
+    /// Naming a CA implies verification, unless TLS is disabled.
     fn effective_ssl_mode(&mut self) -> Result<Option<PgSslMode>, String> {
         let root = self.root_certificate.take();
         Ok(match (root.as_deref(), self.ssl_mode) {
@@ -189,7 +189,7 @@ impl Settings {
             |path| path.display().to_string(),
         );
         let place = place(&host, options.get_port());
-        // PostgreSQL has no TLS on Unix sockets, and libpq does not ask for it.
+        // PostgreSQL has no TLS on Unix sockets, and libpq does not request it.
         let ssl_mode = if host.starts_with('/') {
             Some(PgSslMode::Disable)
         } else {

@@ -6,7 +6,7 @@ fn place(text: &str) -> String {
 }
 
 #[test]
-fn every_known_form_is_understood() {
+fn every_supported_form_is_parsed() {
     assert_eq!(place("sqlite:/data/d0.db"), "/data/d0.db");
     assert_eq!(place("sqlite:///data/d0.db"), "/data/d0.db");
     assert_eq!(place("sqlite:d0.db"), "d0.db");
@@ -28,7 +28,7 @@ fn an_unknown_scheme_names_the_known_ones_and_hides_the_password() {
 }
 
 #[test]
-fn incomplete_addresses_say_what_is_missing() {
+fn incomplete_dsn_error_names_the_missing_part() {
     for (text, part) in [
         ("sqlite:", "missing file path"),
         ("sqlite::memory:", "in-memory"),

@@ -18,12 +18,12 @@ pub struct DriverError {
     text: String,
 }
 
-/// What a driver's error means for the transaction it ended.
+/// The class of a driver's error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Deadlock, lock wait or a busy file: repeat the transaction.
+    /// A deadlock, a lock timeout or a busy file. Retry the transaction.
     Contention,
-    /// The connection is gone or was never there.
+    /// The connection was lost or could not be opened.
     Connection,
     /// The host did not complete the handshake in time.
     ConnectTimeout,
@@ -35,17 +35,16 @@ pub(crate) enum Fault {
     Crowded,
     /// The server is a standby or otherwise rejects all writes.
     ReadOnly,
-    /// The engine ended the statement after its limit, or no connection came free.
+    /// The statement timed out, or no connection became available.
     Timeout,
     /// Not sent, because an earlier commit is still waiting on the server.
     Stalled,
     /// The server speaks the protocol, but cannot hold a partition.
     Unsupported,
-    /// Login or a right was refused.
+    /// The login was refused, or a privilege is missing.
     Denied,
     /// No space left.
     Full,
-    /// Anything else.
     Other,
 }
 
@@ -171,7 +170,7 @@ impl From<DbErr> for DriverError {
     }
 }
 
-/// Primary result codes of <https://www.sqlite.org/rescode.html>; the low byte of an extended code.
+/// Classifies the primary result codes of <https://www.sqlite.org/rescode.html>, the low byte of an extended code.
 fn sqlite_fault(code: Option<&str>) -> Fault {
     let code: i32 = code.and_then(|code| code.parse().ok()).unwrap_or(0);
     match code & 0xff {
@@ -183,7 +182,7 @@ fn sqlite_fault(code: Option<&str>) -> Fault {
     }
 }
 
-/// SQLSTATE classes of PostgreSQL, appendix A of its manual.
+/// Classifies PostgreSQL's SQLSTATE codes (appendix A of its manual).
 fn postgres_fault(code: &str) -> Fault {
     match code {
         "40001" | "40P01" | "55P03" => Fault::Contention,
@@ -199,7 +198,7 @@ fn postgres_fault(code: &str) -> Fault {
     }
 }
 
-/// Server error numbers of MySQL and MariaDB.
+/// Classifies the server error numbers of MySQL and MariaDB.
 fn mysql_fault(number: u16) -> Fault {
     match number {
         1205 | 1213 | 1020 => Fault::Contention,
@@ -220,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn engines_codes_tell_what_to_do() {
+    fn engine_error_codes_are_classified() {
         assert_eq!(sqlite_fault(Some("517")), Fault::Contention);
         assert_eq!(sqlite_fault(Some("13")), Fault::Full);
         assert_eq!(sqlite_fault(Some("2067")), Fault::Other);

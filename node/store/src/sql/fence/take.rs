@@ -1,4 +1,4 @@
-//! Taking fences inside a transaction.
+//! Takes fences inside a transaction.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,19 +16,19 @@ use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Layout;
 use crate::transaction::{Transaction, summary};
 
-/// How often the layout is read anew because ranges were split meanwhile, before the caller is called stale.
+/// How often the layout is reloaded after concurrent splits, before the caller is refused as stale.
 const MAX_LAYOUT_READS: u32 = 3;
 
-/// Longest wait for a fence to become free where the engine can limit it for one transaction; MySQL waits as long as
-/// for any lock.
+/// Longest wait for an exclusive fence lock, where the engine can limit it per transaction. MySQL uses its general lock
+/// timeout.
 const RAISE_LIMIT: Duration = Duration::from_millis(500);
 
 const FENCE: &str = "tim_fence";
 
 impl Transaction {
-    /// Takes the fences of all slots, shared and until the end of the transaction, and judges each use.
+    /// Takes the fences of all slots in shared mode until the transaction ends, and checks each use.
     ///
-    /// One answer per use, in order. A refused use must leave the transaction; the others go on.
+    /// Returns one result per use, in order. The caller must skip the refused uses; the others may proceed.
     pub(crate) async fn admit(
         &mut self,
         uses: &[(Slot, Epoch)],
@@ -45,14 +45,14 @@ impl Transaction {
         Ok(uses.iter().map(judge).collect())
     }
 
-    /// What [`Self::admit`] is going to read for these uses, to be read before and handed to [`Self::hold`]: only of SQLite, where
-    /// the transaction is the lock.
+    /// Returns the query that [`Self::admit`] would run for these uses, so that it can be batched and its result passed
+    /// to [`Self::hold`]. Only for SQLite, where the transaction itself is the lock.
     pub(crate) fn fences_ahead(&self, uses: &[(Slot, Epoch)]) -> Option<Query> {
         let slots: Vec<Slot> = uses.iter().map(|(slot, _)| *slot).collect();
         self.fence_query(&self.missing(&slots, &self.database.layout()))
     }
 
-    /// Takes fences as they were read under their locks.
+    /// Records fences that were read under their locks as held.
     pub(crate) fn hold(&mut self, rows: &[QueryResult]) -> Result<(), StoreError> {
         if let Some(row) = rows.first() {
             (_, self.active_key) = self.database.adopt_key(row, COLUMN_COUNT)?;
@@ -63,7 +63,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Where the ranges of slots begin whose fences are not held.
+    /// Returns the first slot of each range that covers one of `slots` and whose fence is not held.
     fn missing(&self, slots: &[Slot], layout: &Layout) -> Vec<Slot> {
         let start_of = |slot: &Slot| {
             let place = layout.partition_point(|(from, _)| from <= slot).checked_sub(1)?;
@@ -77,7 +77,7 @@ impl Transaction {
         starts.into_iter().filter(|start| !is_held(start)).collect()
     }
 
-    /// Takes the fences over slots, shared and until the end of the transaction. Slots without one stay without.
+    /// Takes the fences over slots in shared mode until the transaction ends. Slots without a fence are skipped.
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
         for _ in 0..=MAX_LAYOUT_READS {
             let layout = self.database.layout();
@@ -93,7 +93,7 @@ impl Transaction {
             {
                 break;
             }
-            // Which range a slot is in is only a guess kept in memory; the rows read under the lock decide.
+            // The cached layout is only a hint. The rows that were read under the lock are authoritative.
             if *self.read_layout().await? == *layout {
                 break;
             }
@@ -101,7 +101,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Limits the wait of the raise that follows: while it waits, others wait behind it.
+    /// Limits the lock wait of the next [`Self::raise`], because other transactions queue behind it.
     pub(crate) async fn limit_raise(&self) -> Result<(), StoreError> {
         if self.engine() == Engine::Postgres {
             let text = format!("SET LOCAL lock_timeout = {}", RAISE_LIMIT.as_millis());
@@ -131,7 +131,7 @@ impl Transaction {
             .transpose()
     }
 
-    /// All fences of the database, read without taking them.
+    /// Reads all fences of the database without taking them.
     pub(crate) async fn all_fences(&self) -> Result<Vec<Fence>, StoreError> {
         let text = format!("SELECT {COLUMNS} FROM tim_fence ORDER BY from_slot");
         let rows = self.rows(summary("SELECT", FENCE), &text, Vec::new()).await?;
@@ -140,7 +140,7 @@ impl Transaction {
             .collect()
     }
 
-    /// Writes a fence that was raised, or is new. Fences are few: one statement each is enough.
+    /// Writes a fence that is held exclusively, or is new. Fences are few, so they are not batched.
     pub(crate) async fn write_fence(&mut self, fence: &Fence) -> Result<(), StoreError> {
         let columns: Vec<&str> = COLUMNS.split(", ").collect();
         let marks = vec!["?"; columns.len()].join(", ");
@@ -171,7 +171,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Removes a fence that was raised; slots without one are refused as unknown.
+    /// Deletes a fence that is held exclusively. Operations on its slots are then refused as stale.
     pub(crate) async fn delete_fence(&mut self, from: Slot) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_fence WHERE from_slot = ?";
         self.run(summary("DELETE", FENCE), text, vec![Value::from(from.0 as i32)])
@@ -179,7 +179,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// PostgreSQL locks by advisory locks; the other engines with the reading of the rows.
+    /// Takes PostgreSQL's advisory locks. The other engines lock when they read the rows.
     async fn hold_shared(&self, starts: &[Slot]) -> Result<(), StoreError> {
         if self.engine() != Engine::Postgres {
             return Ok(());
@@ -207,7 +207,7 @@ impl Transaction {
         for start in starts {
             keys.row().number(i64::from(start.0));
         }
-        // Reading transactions hold the row as well: what they read must stay true until they end.
+        // Readers lock the row too, so that the fence stays valid until they end.
         let suffix = match engine {
             Engine::MySql => " LOCK IN SHARE MODE",
             Engine::Sqlite | Engine::Postgres => "",

@@ -13,7 +13,7 @@ fn key_rows_are_json_of_numbers_and_hexadecimal_text() {
 }
 
 #[test]
-fn placeholders_are_numbered_where_the_engine_wants_it() {
+fn placeholders_are_numbered_only_for_postgres() {
     assert_eq!(
         placeholders(Engine::Postgres, "a = ? AND b = ?"),
         "a = $1 AND b = $2"
@@ -52,7 +52,7 @@ fn an_upsert_compares_versions_in_every_dialect() {
 }
 
 #[test]
-fn sqlite_takes_any_number_of_small_rows_by_one_text() {
+fn sqlite_uses_one_text_for_any_number_of_small_rows() {
     let row = |number| {
         vec![
             Cell::Number(number),
@@ -71,7 +71,7 @@ fn sqlite_takes_any_number_of_small_rows_by_one_text() {
 }
 
 #[test]
-fn a_single_large_row_is_a_piece() {
+fn large_row_gets_its_own_insert() {
     let rows = vec![vec![Cell::Bytes(vec![0; MAX_INSERT_BYTES + 1])]; 2];
     for engine in [Engine::Postgres, Engine::MySql] {
         assert_eq!(piece(engine, &rows), 1);
@@ -80,7 +80,7 @@ fn a_single_large_row_is_a_piece() {
 
 proptest! {
     #[test]
-    fn pieces_are_few_and_not_too_large(rows in 1_usize..1_500, bytes in prop::sample::select(vec![0_usize, 100, 9_000, 40_000])) {
+    fn inserts_have_few_sizes_and_bounded_bytes(rows in 1_usize..1_500, bytes in prop::sample::select(vec![0_usize, 100, 9_000, 40_000])) {
         let mut rows: Vec<Row> = vec![vec![Cell::Number(1), Cell::Bytes(vec![0; bytes])]; rows];
         let total = rows.len();
         let mut pieces = Vec::new();

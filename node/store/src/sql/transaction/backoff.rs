@@ -1,4 +1,4 @@
-//! Whether and when a transaction that failed is repeated.
+//! Decides whether and when a failed transaction is retried.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::store::Database;
 
-/// How often a transaction that met other writers is repeated at a database server.
+/// Attempts of a transaction that meets contention on a server.
 const MAX_ATTEMPTS: u32 = 6;
 
-/// How long a transaction that found a SQLite file busy is repeated: other processes write it, too.
+/// How long a transaction is retried while its SQLite file is busy. Other processes may write to the file too.
 const MAX_BUSY: Duration = Duration::from_secs(5);
 
-/// Shortest and longest wait before a repetition; the wait grows between them, with jitter.
+/// The bounds of the backoff between attempts. Jitter is applied to it.
 const RETRY_WAIT: backoff::Backoff = backoff::Backoff {
     min: Duration::from_micros(300),
     max: Duration::from_millis(12),
 };
 
-/// Decides whether a failed transaction is repeated, and waits.
+/// The retry state of one transaction.
 pub(crate) struct Backoff {
     engine: Engine,
     started: Instant,
@@ -39,7 +39,7 @@ impl Backoff {
         }
     }
 
-    /// Returns when the next attempt may begin, or the error when there is to be none.
+    /// Waits until the next attempt may begin, or returns the error if there is none.
     pub(crate) async fn next(&mut self, database: &Database, error: StoreError) -> Result<(), StoreError> {
         self.attempts += 1;
         match error {
@@ -59,7 +59,7 @@ impl Backoff {
             StoreError::Unreachable { .. } | StoreError::ReadOnly { .. } if self.lost_connections == 0 => {
                 self.lost_connections += 1;
             }
-            // Rights that are granted later count for new connections only.
+            // Privileges that are granted later apply only to new connections.
             denied @ StoreError::AccessDenied { .. } => {
                 database.inner.connections.retire();
                 return Err(denied);

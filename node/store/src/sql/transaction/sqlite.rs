@@ -1,13 +1,13 @@
-//! A transaction at SQLite in as few turns of its thread as it has questions.
+//! A SQLite transaction that needs only one round trip (*turn*) per query.
 //!
-//! SQLite runs in a thread of its connection, and each statement costs a switch to it and one back: on a busy machine most of
-//! what a small transaction takes. The driver's own transactions begin and end in turns of their own. Here `BEGIN` goes in front of
-//! the first query, what is only written waits for the next text, and the last of it goes together with `COMMIT`: a group
-//! commit is two turns instead of six.
+//! Each connection runs in its own thread, so a statement costs two context switches. On a busy machine they dominate a
+//! small transaction, and the driver's transactions spend extra round trips on their start and end. Here `BEGIN` is
+//! sent with the first query, writes are deferred until the next one, and the last writes are sent with `COMMIT`. A
+//! group commit takes two round trips instead of six.
 //!
-//! The driver does not know of such a transaction, so whoever drops one that is open closes its connection, which ends it. What
-//! SQLite refuses is taken back first: a file that another process writes just now refuses `BEGIN` many times a second, and a
-//! connection is worth keeping.
+//! The driver is unaware of such a transaction, so dropping an open one closes its connection, which ends it. After an
+//! error it is rolled back explicitly, to keep the connection: while another process writes to the file, `BEGIN` fails
+//! many times a second.
 
 use futures::TryStreamExt;
 use sea_orm::sea_query::Values;
@@ -20,17 +20,17 @@ use tokio::sync::Mutex;
 use crate::connection::Response;
 use crate::fence::Access;
 
-/// How SQLite says that there is nothing to roll back.
+/// SQLite's error message if there is nothing to roll back.
 const NO_TRANSACTION: &str = "no transaction is active";
 
-/// One transaction; its turns follow each other.
+/// One transaction. Its round trips are serialised.
 pub(super) struct SqliteTransaction {
     held: Mutex<Held>,
 }
 
 struct Held {
     connection: PoolConnection<Sqlite>,
-    /// What the next text begins with.
+    /// The deferred statements, which begin the next text.
     waiting: Vec<Statement>,
     stage: Stage,
 }
@@ -39,14 +39,15 @@ struct Held {
 enum Stage {
     /// Nothing has been sent.
     Ahead,
-    /// Something has been sent: SQLite has a transaction, or is about to.
+    /// A statement has been sent, so the transaction is open or about to be.
     Open,
-    /// It has answered that there is none any more.
+    /// SQLite has confirmed the end of the transaction.
     Over,
 }
 
 impl SqliteTransaction {
-    /// Takes a connection; the transaction begins with the first text. `pool` has to be one of SQLite.
+    /// Acquires a connection from `pool`, which must be a SQLite pool. The transaction begins with the first round
+    /// trip.
     pub(super) async fn begin(pool: DatabaseConnection, access: Access) -> Result<Self, DbErr> {
         let connection = pool.get_sqlite_connection_pool().acquire().await;
         let begin = match access {
@@ -62,23 +63,23 @@ impl SqliteTransaction {
         })
     }
 
-    /// Runs a statement, and before it what waits.
+    /// Runs the deferred statements and then `statement`.
     pub(super) async fn turn(&self, statement: Statement) -> Result<Response, DbErr> {
         self.held.lock().await.turn(statement).await
     }
 
-    /// Keeps a statement without an answer until the next turn.
+    /// Defers a statement whose result is not needed until the next round trip.
     pub(super) async fn later(&self, statement: Statement) {
         self.held.lock().await.waiting.push(statement);
     }
 
-    /// Runs what waits and commits.
+    /// Runs the deferred statements and commits.
     pub(super) async fn commit(self) -> Result<(), DbErr> {
         let mut held = self.held.into_inner();
         held.end("COMMIT").await
     }
 
-    /// Gives up what waits and what was done.
+    /// Discards the deferred statements and rolls back.
     pub(super) async fn rollback(self) -> Result<(), DbErr> {
         let mut held = self.held.into_inner();
         if held.stage == Stage::Ahead {
@@ -105,11 +106,11 @@ impl Held {
         answered
     }
 
-    /// After a refusal; nothing can be run any more.
+    /// Rolls back after an error. The transaction is unusable afterwards.
     async fn take_back(&mut self) {
         let is_over = match self.connection.execute("ROLLBACK").await {
             Ok(_) => true,
-            // Its BEGIN was refused, or SQLite has ended it by itself, as with a full disk.
+            // `BEGIN` failed, or SQLite has rolled back by itself, as on a full disk.
             Err(sqlx::Error::Database(error)) => error.message().contains(NO_TRANSACTION),
             Err(_) => false,
         };
@@ -120,7 +121,7 @@ impl Held {
 
     async fn run(&mut self, statement: Statement) -> Result<Response, DbErr> {
         if self.stage == Stage::Over {
-            // Without a transaction a statement would stand for itself.
+            // Outside a transaction, the statement would commit by itself.
             return Err(DbErr::Custom("the transaction is over".to_owned()));
         }
         self.stage = Stage::Open;
@@ -174,7 +175,7 @@ mod tests {
     use sqlx::ConnectOptions;
     use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 
-    /// One connection to a file with an empty table.
+    /// Returns a pool of one connection to a file with an empty table.
     async fn file() -> (tempfile::TempDir, DatabaseConnection) {
         let folder = tempfile::tempdir().unwrap();
         let options = SqliteConnectOptions::new()
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waits_goes_in_order_before_the_next_question_and_with_the_commit() {
+    async fn deferred_statements_run_in_order_before_a_query_or_commit() {
         let (_folder, pool) = file().await;
         let writing = begin(&pool).await;
         writing.later(insert(1)).await;
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_is_dropped_or_rolled_back_leaves_nothing_and_blocks_nobody() {
+    async fn drop_and_rollback_leave_no_rows_or_locks() {
         let (_folder, pool) = file().await;
         let dropped = begin(&pool).await;
         dropped.turn(insert(1)).await.unwrap();
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_refused_at_the_end_takes_all_of_it_back() {
+    async fn error_during_commit_rolls_everything_back() {
         let (_folder, pool) = file().await;
         let writing = begin(&pool).await;
         for number in [1, 2, 1] {
@@ -267,11 +268,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_leaves_nothing_open_and_the_connection_in_use() {
+    async fn error_ends_the_transaction_and_keeps_the_connection() {
         let (folder, pool) = file().await;
         let options = SqliteConnectOptions::new().filename(folder.path().join("file"));
         let mut other = options.connect().await.unwrap();
-        // Seen by the connection that made it alone.
+        // A temporary table is visible only to the connection that created it.
         let marked = begin(&pool).await;
         marked.later(say("CREATE TEMP TABLE mark (number INTEGER)")).await;
         marked.commit().await.unwrap();
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_is_used_again() {
+    async fn connection_is_reused() {
         let (_folder, pool) = file().await;
         let sqlx = pool.get_sqlite_connection_pool();
         for number in 0..3 {
