@@ -516,7 +516,7 @@ mod tests {
             entries_max: None,
         });
         assert!(waiting.goes(3, 600, Some(3), 1_000), "all have it");
-        assert!(!waiting.goes(4, 600, Some(3), 1_000), "somebody waits for it");
+        assert!(!waiting.goes(4, 600, Some(3), 1_000), "it is undelivered");
         assert!(waiting.goes(4, 499, Some(3), 1_000), "but not for ever");
         assert!(!with(Keep::default()).goes(1, 0, None, i64::MAX));
     }

@@ -462,7 +462,7 @@ mod tests {
         assert_eq!(
             shown(&seen.map(&before, true).unwrap())[2],
             of_name(1_000, "d1", 0),
-            "a guess is replaced by any news"
+            "any real fence replaces a guess"
         );
         let unknown = Seen {
             answered: vec![d0, d1],

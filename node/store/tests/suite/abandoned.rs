@@ -1,4 +1,4 @@
-//! Work that a node has stopped waiting for, and that lives on at the server.
+//! Statements and commits that keep running on the server after the node has given up on them.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const THREE: Limits = Limits {
     statement: Duration::from_millis(500),
 };
 
-/// How a test makes commits wait for a standby that does not exist.
+/// The statements that make commits wait for a standby that does not exist.
 struct Replication {
     require: &'static [&'static str],
     release: &'static [&'static str],

@@ -7,15 +7,15 @@ use futures::StreamExt;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
 on_every_engine!(
-    an_account_is_made_once_and_found,
-    of_many_who_register_one_name_one_succeeds,
-    two_changes_at_once_are_both_there,
-    a_token_is_taken_exactly_once,
-    a_token_needs_its_value_and_its_time,
+    account_is_created_once_and_found,
+    one_of_concurrent_registrations_succeeds,
+    concurrent_account_changes_are_both_kept,
+    token_is_redeemed_exactly_once,
+    unknown_or_expired_token_is_refused,
     expired_tokens_are_swept,
     concurrent_changes_of_a_token_see_each_other,
     security_stamp_rises_with_each_revocation,
-    an_account_is_blocked_until_its_time,
+    account_is_blocked_until_the_block_expires,
     blocks_are_listed_page_by_page,
 );
 
@@ -30,7 +30,7 @@ fn alice() -> Account {
     }
 }
 
-async fn an_account_is_made_once_and_found(engine: Engine) {
+async fn account_is_created_once_and_found(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     assert_eq!(
@@ -53,7 +53,7 @@ async fn an_account_is_made_once_and_found(engine: Engine) {
         database.find_account(EPOCH, &account("alice")).await.unwrap(),
         Some(alice())
     );
-    // Ids are compared bytewise: neither case nor trailing blanks nor accents make two into one.
+    // IDs are compared bytewise, so case, trailing blanks and accents all matter.
     let asked = ["alice", "Alice", "alice ", "alicé", "bob"].map(|name| (account(name), EPOCH));
     let found: Vec<_> = database
         .find_accounts(&asked)
@@ -67,7 +67,7 @@ async fn an_account_is_made_once_and_found(engine: Engine) {
     assert_eq!(found, [there, missing(), missing(), missing(), missing()]);
 }
 
-async fn of_many_who_register_one_name_one_succeeds(engine: Engine) {
+async fn one_of_concurrent_registrations_succeeds(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let mut nodes = Vec::new();
     for number in 0..6 {
@@ -97,7 +97,7 @@ async fn of_many_who_register_one_name_one_succeeds(engine: Engine) {
     );
 }
 
-async fn two_changes_at_once_are_both_there(engine: Engine) {
+async fn concurrent_account_changes_are_both_kept(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let hash = |account: &mut Account| {
@@ -135,7 +135,7 @@ async fn two_changes_at_once_are_both_there(engine: Engine) {
     );
 }
 
-async fn a_token_is_taken_exactly_once(engine: Engine) {
+async fn token_is_redeemed_exactly_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let mut nodes = Vec::new();
     for _ in 0..6 {
@@ -152,7 +152,7 @@ async fn a_token_is_taken_exactly_once(engine: Engine) {
     assert_eq!(nodes[1].find_token(EPOCH, b"secret", 999).await.unwrap(), None);
 }
 
-async fn a_token_needs_its_value_and_its_time(engine: Engine) {
+async fn unknown_or_expired_token_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     database
@@ -238,7 +238,7 @@ fn at(now_ms: i64, after: Option<BlockCursor>) -> BlockQuery {
     }
 }
 
-async fn an_account_is_blocked_until_its_time(engine: Engine) {
+async fn account_is_blocked_until_the_block_expires(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, other) = (fresh.node().await, fresh.node().await);
     let alice = account("alice");
@@ -253,7 +253,7 @@ async fn an_account_is_blocked_until_its_time(engine: Engine) {
         Some(5_000)
     );
     assert_eq!(other.blocked_until(EPOCH, &alice, 5_000).await.unwrap(), None);
-    // The last word counts, whichever clock it is said by.
+    // The last write wins, whatever its node's clock says.
     other.block_account(EPOCH, &block(9_000), 900).await.unwrap();
     assert_eq!(
         database.blocked_until(EPOCH, &alice, 5_000).await.unwrap(),

@@ -1,4 +1,4 @@
-//! The group commit: numbering, retries, conflicts, and its cost in statements.
+//! The group commit: numbering, retries, conflicts, and the number of statements.
 
 use tim_core::conversation::{
     ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
@@ -12,8 +12,8 @@ use crate::support::{
 
 on_every_engine!(
     messages_are_numbered_in_order_and_read_back,
-    a_second_attempt_finds_what_the_first_stored,
-    a_clients_own_retry_is_recognised_by_id_and_content,
+    second_attempt_finds_the_stored_entries,
+    client_retry_is_recognised_by_id_and_content,
     another_version_is_a_conflict_and_writes_nothing,
     a_refused_retry_raises_the_version,
     the_number_of_statements_does_not_grow_with_the_batch,
@@ -21,7 +21,7 @@ on_every_engine!(
     cursors_come_with_a_commit_that_reads,
     large_messages_are_stored_and_too_large_ones_refused,
     a_dropped_append_leaves_all_or_nothing_and_can_be_repeated,
-    an_erased_message_leaves_its_place_and_nothing_else,
+    erased_message_leaves_only_a_tombstone,
 );
 
 async fn entries(database: &tim_store::Database, conversation: ConversationId) -> Vec<Entry> {
@@ -56,7 +56,7 @@ async fn messages_are_numbered_in_order_and_read_back(engine: Engine) {
             (&entry.sender, entry.sender_class),
             (&submission.sender, submission.sender_class)
         );
-        // Each is later than the one before, though the clock stands still.
+        // Timestamps increase even though the clock does not.
         let at_ns = NOW_NS + entry.seq.0 as i64 - 1;
         assert_eq!((entry.timestamp_ns, entry.client_id), (at_ns, None));
     }
@@ -68,7 +68,7 @@ async fn messages_are_numbered_in_order_and_read_back(engine: Engine) {
     assert!(state.relations.are_friends());
 }
 
-async fn a_second_attempt_finds_what_the_first_stored(engine: Engine) {
+async fn second_attempt_finds_the_stored_entries(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -91,7 +91,7 @@ async fn a_second_attempt_finds_what_the_first_stored(engine: Engine) {
     assert_eq!(entries(&database, pair.id).await.len(), 4);
 }
 
-async fn a_clients_own_retry_is_recognised_by_id_and_content(engine: Engine) {
+async fn client_retry_is_recognised_by_id_and_content(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -169,7 +169,7 @@ async fn a_refused_retry_raises_the_version(engine: Engine) {
         panic!("{outcome:?}")
     };
     assert_eq!((verdicts, version), (vec![refused], Version(1)));
-    // An attempt that still believes in the version before cannot commit any more.
+    // An attempt that expects the previous version cannot commit.
     let late = append_one(&database, pair.batch(0, vec![pair.message(b"late")])).await;
     assert!(matches!(late, ConversationOutcome::Conflict { .. }), "{late:?}");
 }
@@ -269,7 +269,7 @@ async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    // Together more than a packet of MariaDB.
+    // Together they exceed MariaDB's packet limit.
     let large = vec![b'x'; 1 << 20];
     let messages = (0..20).map(|_| pair.message(&large)).collect();
     let outcome = append_one(&database, pair.batch(2, messages)).await;
@@ -283,7 +283,7 @@ async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {
         matches!(error, tim_store::StoreError::TooLarge { .. }),
         "{error:?}"
     );
-    // Beside others it is in nobody's way.
+    // It does not affect the other conversations of its batch.
     let beside = Pair::new("carol", "dave");
     beside.befriend(&database).await;
     let batches = [
@@ -303,7 +303,7 @@ async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {
     );
 }
 
-/// How often a future that is about to be dropped may be polled: through more steps than a transaction has.
+/// The most polls before the future is dropped. It exceeds the number of steps in a transaction.
 const POLLS_MAX: usize = 60;
 
 async fn a_dropped_append_leaves_all_or_nothing_and_can_be_repeated(engine: Engine) {
@@ -328,7 +328,7 @@ async fn a_dropped_append_leaves_all_or_nothing_and_can_be_repeated(engine: Engi
             Some(outcomes) => outcomes.unwrap().remove(0),
             None => database.append(&batches, NOW_NS).await.unwrap().remove(0),
         };
-        // Stored by the repetition, or known from the attempt that was dropped.
+        // Either the retry has stored them, or the dropped attempt.
         match &outcome {
             ConversationOutcome::Done { .. } => assert_eq!(stored(&outcome).len(), 2),
             ConversationOutcome::Conflict { known } => {
@@ -346,7 +346,7 @@ async fn a_dropped_append_leaves_all_or_nothing_and_can_be_repeated(engine: Engi
     assert_eq!(seqs, wanted, "each once, and no gap");
 }
 
-async fn an_erased_message_leaves_its_place_and_nothing_else(engine: Engine) {
+async fn erased_message_leaves_only_a_tombstone(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -363,7 +363,7 @@ async fn an_erased_message_leaves_its_place_and_nothing_else(engine: Engine) {
     let kinds: Vec<EntryKind> = after[2..].iter().map(|entry| entry.kind).collect();
     assert_eq!(kinds, [EntryKind::Tombstone, EntryKind::Revoke]);
     assert_eq!(after[2], before[2].erased());
-    // A late retry does not bring it back.
+    // A late retry does not restore it.
     let appended = append_one(&database, pair.batch(4, vec![again])).await;
     let ConversationOutcome::Done { verdicts, .. } = appended else {
         panic!("{appended:?}")
@@ -372,10 +372,10 @@ async fn an_erased_message_leaves_its_place_and_nothing_else(engine: Engine) {
     assert!(known, "{verdicts:?}");
 }
 
-/// PostgreSQL keeps plans that it made when the tables were empty; ours must be right for full ones from the start.
+/// PostgreSQL keeps the plans that it made while the tables were empty, so those must also suit full tables.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn postgres_reads_no_table_and_no_conversation_whole() {
+async fn postgres_scans_no_table_or_conversation() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -389,7 +389,7 @@ async fn postgres_reads_no_table_and_no_conversation_whole() {
             assert!(!entries(&database, pair.id).await.is_empty());
         }
     }
-    // A session tells its counts when it ends.
+    // A session flushes its statistics when it ends.
     database.close().await;
     let counted = |column: &str| {
         format!(
@@ -401,8 +401,8 @@ async fn postgres_reads_no_table_and_no_conversation_whole() {
     })
     .await;
     assert_eq!(fresh.sql(&counted("seq_tup_read")).await, "0");
-    // Whether a message is known is looked up by its own key: what was read in the order of the conversation are the
-    // entries that were asked for above, and not all of them for every message.
+    // Duplicates are looked up by their own key. The primary key was scanned only for the entries requested above, not
+    // once per message.
     let read = "SELECT idx_tup_read FROM pg_stat_user_indexes WHERE indexrelname = 'tim_message_pkey'";
     let read: u64 = fresh.sql(read).await.parse().unwrap();
     assert!(read < 5_000, "{read} entries read in order");

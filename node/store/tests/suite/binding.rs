@@ -1,4 +1,4 @@
-//! Whose a database is, and getting it ready while others do the same.
+//! Migrating a database and binding it to a cluster, also from several nodes at once.
 
 use tim_core::id::NodeName;
 use tim_store::{
@@ -13,13 +13,13 @@ use crate::support::{
 on_every_engine!(
     many_nodes_prepare_at_once,
     preparing_again_changes_nothing,
-    a_half_done_migration_is_finished,
+    interrupted_migration_is_completed,
     another_cluster_is_refused,
     another_name_is_refused,
     another_storage_key_is_refused,
-    accounts_with_ids_by_another_rule_are_refused,
+    database_with_another_account_id_rule_is_refused,
     a_schema_that_needs_a_newer_node_is_refused,
-    one_node_alone_may_found_the_control_group,
+    only_one_node_may_found_the_control_group,
     bootstrap_record_outlives_its_first_database,
 );
 
@@ -48,8 +48,8 @@ async fn preparing_again_changes_nothing(engine: Engine) {
     );
 }
 
-/// MySQL commits every DDL statement: a process that died between them leaves some tables behind and no record.
-async fn a_half_done_migration_is_finished(engine: Engine) {
+/// MySQL commits every DDL statement, so a crash between two leaves some tables without a migration record.
+async fn interrupted_migration_is_completed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
     for statement in [
@@ -99,7 +99,7 @@ async fn another_storage_key_is_refused(engine: Engine) {
     assert_eq!(error.cause().code, "TIM-S108");
 }
 
-async fn accounts_with_ids_by_another_rule_are_refused(engine: Engine) {
+async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let under = |rule: &[u8]| {
         let config = StoreConfig {
@@ -112,7 +112,7 @@ async fn accounts_with_ids_by_another_rule_are_refused(engine: Engine) {
         store.database(&name).unwrap()
     };
     under(b"derived").prepare().await.unwrap();
-    // Nobody has an id yet.
+    // No account exists yet.
     under(b"names").prepare().await.unwrap();
     Pair::new("alice", "bob").befriend(&fresh.node().await).await;
     let error = under(b"derived").prepare().await.unwrap_err();
@@ -127,7 +127,7 @@ async fn accounts_with_ids_by_another_rule_are_refused(engine: Engine) {
 async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
-    // A newer schema alone is fine: it only added something.
+    // A newer schema is accepted, because migrations are additive.
     fresh
         .sql("INSERT INTO tim_migration (version, applied_at) VALUES ('m9999_later', 1)")
         .await;
@@ -140,7 +140,7 @@ async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {
     );
 }
 
-async fn one_node_alone_may_found_the_control_group(engine: Engine) {
+async fn only_one_node_may_found_the_control_group(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     assert_eq!(fresh.node().await.bootstrap().await.unwrap(), None);
     let mut claims = Vec::new();

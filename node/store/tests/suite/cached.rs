@@ -55,7 +55,7 @@ async fn message_and_cursor_read_only_the_fence_and_use_indexes_on_new_tables() 
 /// A failover that loses commits lets another home reach the cached version with another state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn row_that_differs_at_the_cached_version_decides() {
+async fn stored_row_overrides_a_cached_state_of_the_same_version() {
     let (fresh, database, pair) = friends().await;
     let send = async |version, change: &str| {
         fresh.sql(&format!("UPDATE tim_conversation SET {change}")).await;
@@ -83,7 +83,7 @@ async fn row_that_differs_at_the_cached_version_decides() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn fence_of_another_epoch_stops_both() {
+async fn fence_of_another_epoch_refuses_commits_and_cursor_updates() {
     let (fresh, database, pair) = friends().await;
     database.advance_cursors(&advance(&pair, 0, 1)).await.unwrap();
     let batch = pair.batch(2, vec![pair.message(b"text")]);

@@ -1,4 +1,4 @@
-//! Several homes of one conversation, several nodes at one database, and a fence that is raised under load.
+//! Competing homes of one conversation, and several nodes on one database.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use tim_store::{Database, EntriesAfter};
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, on_every_engine};
 
 on_every_engine!(
-    two_homes_fight_and_each_senders_order_is_kept,
-    batches_that_share_conversations_do_not_lock_each_other_out,
-    what_is_readable_has_no_gaps_while_it_is_written,
+    competing_homes_keep_each_senders_order,
+    overlapping_batches_do_not_deadlock,
+    reads_see_no_gaps_during_writes,
 );
 
-/// A home and the sender behind it: after a conflict it opens the conversation anew and sends all without an outcome
-/// again, in order, as the session's node does.
+/// Acts as a home and its sender. After a conflict it reloads the conversation and resends the pending messages in
+/// order, like a session's node.
 async fn send_all(database: Database, pair: Pair, texts: Vec<Vec<u8>>) {
     let mut waiting: Vec<Submission> = texts.iter().map(|text| pair.message(text)).collect();
     let mut version = None;
@@ -86,7 +86,7 @@ fn assert_gapless_and_unique(entries: &[Entry]) {
     assert_eq!(keys.len(), entries.len());
 }
 
-async fn two_homes_fight_and_each_senders_order_is_kept(engine: Engine) {
+async fn competing_homes_keep_each_senders_order(engine: Engine) {
     const SENDERS: u8 = 3;
     const EACH: u16 = 30;
     let fresh = Fresh::new(engine).await;
@@ -120,7 +120,7 @@ async fn two_homes_fight_and_each_senders_order_is_kept(engine: Engine) {
     }
 }
 
-async fn batches_that_share_conversations_do_not_lock_each_other_out(engine: Engine) {
+async fn overlapping_batches_do_not_deadlock(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let pairs: Arc<Vec<Pair>> = Arc::new(
         (0..12)
@@ -137,7 +137,7 @@ async fn batches_that_share_conversations_do_not_lock_each_other_out(engine: Eng
         homes.push(tokio::spawn(async move {
             let mut stored = vec![0_u64; pairs.len()];
             for round in 0..15 {
-                // Each home goes through the conversations in another order; the store locks in one.
+                // Each home passes the conversations in a different order. The store still locks them in key order.
                 let mut order: Vec<usize> = (0..pairs.len()).collect();
                 order.rotate_left((home * 3 + round) % pairs.len());
                 if home % 2 == 1 {
@@ -178,7 +178,7 @@ async fn batches_that_share_conversations_do_not_lock_each_other_out(engine: Eng
     }
 }
 
-async fn what_is_readable_has_no_gaps_while_it_is_written(engine: Engine) {
+async fn reads_see_no_gaps_during_writes(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");

@@ -13,7 +13,7 @@ use crate::support::{
 };
 
 on_every_server!(
-    tls_is_verified_as_asked_and_unix_sockets_work,
+    tls_modes_are_enforced_and_unix_sockets_work,
     ipv6_address_connects,
     pool_stays_within_its_limit,
     server_connection_limit_is_shared_or_named,
@@ -34,7 +34,7 @@ async fn report_of(dsn: &str) -> String {
     error.report().to_string()
 }
 
-async fn tls_is_verified_as_asked_and_unix_sockets_work(engine: Engine) {
+async fn tls_modes_are_enforced_and_unix_sockets_work(engine: Engine) {
     let (kind, ca, require, full) = match engine {
         Engine::Postgres => (
             Kind::Postgres,

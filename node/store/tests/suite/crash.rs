@@ -1,5 +1,5 @@
-//! Databases that are killed and nodes that are killed or stopped in the middle of it: nothing acknowledged is lost,
-//! doubled or reordered (invariant I1).
+//! Kills databases, and kills or stops nodes, during writes. No acknowledged message is lost, duplicated or reordered
+//! (invariant I1).
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -16,8 +16,8 @@ use crate::support::{CLUSTER, EPOCH, KEY, NOW_NS, Pair, node_with, whole};
 /// Messages between two crashes.
 const BETWEEN: u32 = 15;
 
-/// Sends numbered messages one by one, as a session's node and its home do together, and calls `acknowledged` with
-/// the number and place of each one that certainly is stored.
+/// Sends numbered messages one by one, like a session's node and its home. Calls `acknowledged` with the number and
+/// position of each message that is known to be stored.
 async fn send(
     database: &Database,
     pair: &Pair,
@@ -39,7 +39,7 @@ async fn send(
                 },
             };
             version = Some(expected);
-            // Until the fate of a commit is known the same batch is run again, with the same expected version.
+            // While the outcome of a commit is unknown, the batch is retried with the same expected version.
             let Ok(mut outcomes) = database
                 .append(&[pair.batch(expected.0, vec![message.clone()])], NOW_NS)
                 .await
@@ -75,7 +75,7 @@ async fn send(
     }
 }
 
-/// The numbers that are stored, in order; what was acknowledged must be there, at its place and once.
+/// Returns the stored numbers in order, and checks that each acknowledged one is stored once, at its position.
 async fn check(database: &Database, pair: &Pair, acknowledged: &[(u32, Seq)]) -> Vec<u32> {
     let query = EntriesAfter {
         conversation: pair.id,
@@ -135,7 +135,7 @@ async fn the_server_is_killed(kind: Kind) {
                 .await;
             })
         };
-        // In the middle of it, with the next message on its way.
+        // Crashes the server while the next message is in flight.
         while event.recv().await != Some(round * BETWEEN + 5) {}
         let server = server.clone();
         tokio::task::spawn_blocking(move || {
@@ -156,20 +156,20 @@ async fn the_server_is_killed(kind: Kind) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn postgres_is_killed_in_the_middle_of_it() {
+async fn postgres_crash_loses_no_acknowledged_message() {
     the_server_is_killed(Kind::Postgres).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn mariadb_is_killed_in_the_middle_of_it() {
+async fn mariadb_crash_loses_no_acknowledged_message() {
     the_server_is_killed(Kind::MariaDb).await;
 }
 
-/// Carries the DSN to [`writer_process`].
+/// The environment variable that passes the DSN to [`writer_process`].
 const WRITER_DSN: &str = "TIM_STORE_TEST_WRITER_DSN";
 
-/// Not a test by itself: what the tests below run as a process that can be killed or stopped.
+/// The child process that the tests below kill or stop. Without [`WRITER_DSN`] it does nothing.
 #[tokio::test]
 #[ignore = "runs only as a child of other tests"]
 async fn writer_process() {
@@ -224,7 +224,7 @@ impl Writer {
         assert!(tim_test_support::send_signal(self.process.id(), signal).unwrap());
     }
 
-    /// Kills the process; what it had said before is still read.
+    /// Kills the process, and returns the acknowledgements that it had already printed.
     fn kill(mut self) -> Vec<(u32, Seq)> {
         self.signal("KILL");
         let mut said = Vec::new();
@@ -238,12 +238,12 @@ impl Writer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn a_process_that_writes_to_postgres_is_killed() {
+async fn killed_postgres_writer_loses_no_acknowledged_message() {
     writer_is_killed(crate::support::Fresh::new(crate::support::Engine::Postgres).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_that_writes_a_sqlite_file_is_killed() {
+async fn killed_sqlite_writer_loses_no_acknowledged_message() {
     let directory = tempfile::tempdir_in(tim_test_support::DISK_DIRECTORY).unwrap();
     let fresh = crate::support::Fresh::in_directory(crate::support::Engine::Sqlite, directory).await;
     writer_is_killed(fresh).await;
@@ -264,7 +264,7 @@ async fn writer_is_killed(fresh: crate::support::Fresh) {
         })
         .await
         .unwrap();
-        // At most the one message that was on its way is there without an acknowledgement.
+        // Only the message in flight may be stored without an acknowledgement.
         let stored = check(&database, &pair, &told).await;
         let last = told.last().unwrap().0;
         assert!(
@@ -275,8 +275,9 @@ async fn writer_is_killed(fresh: crate::support::Fresh) {
     }
 }
 
-/// A node that is stopped inside a transaction holds its locks; the server ends the transaction within seconds.
-async fn a_stopped_node_blocks_nobody_for_long(engine: crate::support::Engine) {
+/// A node that is stopped inside a transaction holds its locks, until the server ends the transaction a few seconds
+/// later.
+async fn stopped_node_loses_its_locks(engine: crate::support::Engine) {
     let fresh = crate::support::Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -295,7 +296,7 @@ async fn a_stopped_node_blocks_nobody_for_long(engine: crate::support::Engine) {
         own.push((number, seq))
     })
     .await;
-    // It wakes, finds that it lost the conversation, opens it anew and goes on.
+    // The writer resumes, gets a conflict, reloads the conversation and continues.
     let more = tokio::task::spawn_blocking(move || {
         writer.signal("CONT");
         let mut more: Vec<_> = (0..5).map(|_| writer.next().unwrap()).collect();
@@ -320,12 +321,12 @@ async fn a_stopped_node_blocks_nobody_for_long(engine: crate::support::Engine) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn a_stopped_node_blocks_nobody_for_long_on_postgres() {
-    a_stopped_node_blocks_nobody_for_long(crate::support::Engine::Postgres).await;
+async fn stopped_node_loses_its_locks_on_postgres() {
+    stopped_node_loses_its_locks(crate::support::Engine::Postgres).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn a_stopped_node_blocks_nobody_for_long_on_mariadb() {
-    a_stopped_node_blocks_nobody_for_long(crate::support::Engine::MariaDb).await;
+async fn stopped_node_loses_its_locks_on_mariadb() {
+    stopped_node_loses_its_locks(crate::support::Engine::MariaDb).await;
 }

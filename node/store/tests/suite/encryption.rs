@@ -234,7 +234,7 @@ async fn grants_outlive_their_entries_and_travel_in_a_baseline(engine: Engine) {
         "text".into(),
     )
     .await;
-    // The second walk sees what the first has left.
+    // The second scan sees what the first has left.
     let trim = async |keep: Keep, days: i64| {
         let retention = Retention {
             room: keep,

@@ -1,4 +1,4 @@
-//! Deleting an account, step by step: afterwards nothing of it is left but what the rule says, on every engine.
+//! Account deletion, step by step: only the rows that the policy keeps remain.
 
 use tim_core::conversation::{
     EntryKind, Operation, Relations, RoomBody, RoomMute, RoomOperation, SentMessages, Standing,
@@ -20,15 +20,15 @@ use crate::support::{
 
 on_every_engine!(
     nothing_is_left_of_a_deleted_account,
-    messages_stay_where_that_is_wanted,
-    what_was_said_to_a_deleted_account_goes_with_who_said_it,
-    a_room_goes_to_whoever_is_in_it_longest,
+    sent_messages_are_kept_on_request,
+    messages_to_a_deleted_account_are_erased_with_their_sender,
+    room_passes_to_its_longest_standing_member,
     successor_of_a_deleted_founder_can_send,
-    only_entries_with_content_in_a_room_that_exists_are_live,
-    only_blocks_in_force_are_found,
-    the_task_is_found_by_others_and_begins_once,
-    rows_go_only_where_nobody_copies_them,
-    a_database_of_the_version_before_gets_its_tables,
+    erased_entries_and_cancelled_rooms_are_not_live,
+    only_active_blocks_are_found,
+    deletion_task_is_shared_between_nodes_and_begins_once,
+    rows_are_not_deleted_during_a_copy,
+    older_database_gets_the_deletion_tables,
 );
 
 fn made(id: &AccountId) -> Account {
@@ -73,7 +73,7 @@ async fn confirm(database: &Database, conversation: ConversationId, of: &Account
     database.advance_cursors(&[advance]).await.unwrap();
 }
 
-/// Two friends who have talked, each with a list, cursors and an account.
+/// Creates two friends with messages, each with an account, a list and cursors.
 async fn friends(database: &Database) -> Pair {
     let pair = Pair::new("alice", "bob");
     for (own, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
@@ -100,7 +100,7 @@ async fn friends(database: &Database) -> Pair {
     pair
 }
 
-/// A room of a founder, with members that came in this order.
+/// Creates a room whose members have joined in the given order.
 async fn room_of(database: &Database, founder: &str, members: &[&str]) -> Room {
     let mut room = Room::named(&format!("room of {founder}"));
     room.ask(database, founder, founder, RoomOperation::Create)
@@ -122,7 +122,7 @@ async fn room_of(database: &Database, founder: &str, members: &[&str]) -> Room {
     room
 }
 
-/// All steps, as a node does them.
+/// Runs all steps of a deletion, like a node.
 async fn delete(database: &Database, deletion: &Deletion) {
     let account = &deletion.account;
     let lists = database
@@ -182,7 +182,7 @@ async fn entries(database: &Database, conversation: ConversationId) -> Vec<tim_c
     database.entries_after(query).await.unwrap()
 }
 
-/// Rows that name deleted accounts by their keys, in all tables but that of accounts.
+/// Counts the rows with the key of a deleted account, in all tables except `tim_account`.
 async fn rows_that_name_it(fresh: &Fresh) -> String {
     let key = "(SELECT account FROM tim_account WHERE LENGTH(credential) = 0)";
     let tables = [
@@ -196,7 +196,7 @@ async fn rows_that_name_it(fresh: &Fresh) -> String {
     fresh.sql(&format!("SELECT {}", counts.join(" + "))).await
 }
 
-/// A message of the system to an account.
+/// Stores system messages for an account.
 async fn told_by_the_system(database: &Database, id: &AccountId) {
     let conversation = placement::system_conversation(id);
     let pair = Pair {
@@ -235,7 +235,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         .unwrap()
         .unwrap();
     assert_eq!(begun, deletion);
-    // From here on nobody logs in, registers, or begins anything with it.
+    // From here on the account cannot log in, be registered again or start a conversation.
     assert_eq!(database.find_account(EPOCH, alice).await.unwrap(), None);
     assert_eq!(
         database.create_account(EPOCH, &made(alice)).await.unwrap(),
@@ -270,7 +270,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         Listing::Listed
     );
 
-    // Twice over all of it, as when the first attempt was cut off somewhere.
+    // Runs every step twice, as after an interrupted attempt.
     delete(&database, &begun).await;
     delete(&database, &begun).await;
 
@@ -278,7 +278,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
     assert_eq!(
         fresh.sql("SELECT COUNT(*) FROM tim_account").await,
         "2",
-        "its id is not given to anybody"
+        "the ID stays reserved"
     );
     let emptied = "SELECT COUNT(*) FROM tim_account WHERE LENGTH(credential) = 0 AND LENGTH(profile) = 0";
     assert_eq!(fresh.sql(emptied).await, "1");
@@ -289,7 +289,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         (rows_before.parse::<u32>().unwrap() - 3).to_string(),
         "other places stay"
     );
-    // The chat: what bob has said is his.
+    // In the direct conversation, bob's messages stay.
     let chat = entries(&database, pair.id).await;
     assert!(
         chat.iter()
@@ -305,7 +305,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         2,
         "the room, and the chat with what he has said"
     );
-    // The room.
+    // In the room, the other members' messages stay.
     let said = entries(&database, room.conversation).await;
     assert!(
         said.iter()
@@ -336,7 +336,7 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
     );
 }
 
-async fn messages_stay_where_that_is_wanted(engine: Engine) {
+async fn sent_messages_are_kept_on_request(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = friends(&database).await;
@@ -357,7 +357,7 @@ async fn messages_stay_where_that_is_wanted(engine: Engine) {
     assert_eq!(rows_that_name_it(&fresh).await, "0");
 }
 
-async fn what_was_said_to_a_deleted_account_goes_with_who_said_it(engine: Engine) {
+async fn messages_to_a_deleted_account_are_erased_with_their_sender(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = friends(&database).await;
@@ -373,7 +373,7 @@ async fn what_was_said_to_a_deleted_account_goes_with_who_said_it(engine: Engine
     assert_eq!(rows_that_name_it(&fresh).await, "0");
 }
 
-/// What others outside were told of departures, oldest first.
+/// Returns the webhook events about departures, oldest first.
 async fn departures(database: &Database) -> Vec<(RoomNews, AccountId)> {
     let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
     let told = events.into_iter().filter_map(|event| match event.happened {
@@ -384,7 +384,7 @@ async fn departures(database: &Database) -> Vec<(RoomNews, AccountId)> {
         .collect()
 }
 
-async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
+async fn room_passes_to_its_longest_standing_member(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh, false).await;
     let (alice, carol) = (account("alice"), account("carol"));
@@ -422,7 +422,7 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
         assert_eq!(done, Detached::Done);
         assert_eq!(of(&room).await.founder, founder);
     }
-    assert!(of(&room).await.cancelled, "nobody is left");
+    assert!(of(&room).await.cancelled, "no member is left");
     let told = [
         (RoomNews::Modified, alice.clone()),
         (RoomNews::Left(alice.clone()), alice),
@@ -458,7 +458,7 @@ async fn successor_of_a_deleted_founder_can_send(engine: Engine) {
     }
 }
 
-async fn only_entries_with_content_in_a_room_that_exists_are_live(engine: Engine) {
+async fn erased_entries_and_cancelled_rooms_are_not_live(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let mut room = room_of(&database, "f", &[]).await;
@@ -489,7 +489,7 @@ async fn only_entries_with_content_in_a_room_that_exists_are_live(engine: Engine
     assert_eq!(live().await, [None; 3]);
 }
 
-async fn only_blocks_in_force_are_found(engine: Engine) {
+async fn only_active_blocks_are_found(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     for (name, until_ms) in [("ended", 10), ("blocked", 11)] {
@@ -504,7 +504,7 @@ async fn only_blocks_in_force_are_found(engine: Engine) {
     );
 }
 
-async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {
+async fn deletion_task_is_shared_between_nodes_and_begins_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, other) = (fresh.node().await, fresh.node().await);
     let alice = account("alice");
@@ -528,7 +528,7 @@ async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {
         .await
         .unwrap();
     assert_eq!(other.deletions().await.unwrap(), []);
-    // Of users of another system there is no account here, and yet there may be something to delete.
+    // An external user has no account row, but may still have data to delete.
     let stranger = wanted(&account("stranger"), SentMessages::Erased);
     assert!(
         database
@@ -539,7 +539,7 @@ async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {
     );
     let stranger = stranger.account;
     assert!(database.is_deleted(EPOCH, &stranger).await.unwrap());
-    // The id is theirs: it comes back as somebody new, who is not deleted with what is left of a deletion.
+    // An external ID can return as a new account, which the rest of the old deletion must not affect.
     for id in [&stranger, &alice] {
         let begun = database
             .begin_deletion(EPOCH, &wanted(id, SentMessages::Erased), true)
@@ -558,7 +558,7 @@ async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {
     }
 }
 
-async fn rows_go_only_where_nobody_copies_them(engine: Engine) {
+async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let database = store.database(&crate::support::database_name("d0")).unwrap();
@@ -602,7 +602,7 @@ async fn rows_go_only_where_nobody_copies_them(engine: Engine) {
     );
 }
 
-async fn a_database_of_the_version_before_gets_its_tables(engine: Engine) {
+async fn older_database_gets_the_deletion_tables(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     drop(fresh.node().await);
     let mut raw = crate::support::Raw::open(&fresh).await;

@@ -1,5 +1,5 @@
-//! Databases that are not there, refuse the user, are full or do not answer: each has its code, and nothing secret is
-//! said.
+//! Databases that are unreachable, refuse the user, are full or time out. Each case has its own error code, and no
+//! error reveals a secret.
 
 use std::future::poll_fn;
 use std::net::TcpListener;
@@ -15,7 +15,7 @@ use crate::support::{
     CLUSTER, EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, node_with, on_every_engine, state_of, whole,
 };
 
-on_every_engine!(a_user_without_rights_changes_nothing_and_it_heals);
+on_every_engine!(missing_privilege_changes_nothing_and_recovers_after_a_grant);
 
 fn closed_port() -> u16 {
     TcpListener::bind(("127.0.0.1", 0))
@@ -44,7 +44,7 @@ async fn an_unreachable_server_is_named_without_its_password() {
 }
 
 #[tokio::test]
-async fn a_file_in_a_folder_that_is_missing_is_unreachable() {
+async fn file_in_a_missing_directory_is_unreachable() {
     let (_, database) = node_with(CLUSTER, KEY, "d0", "sqlite:/nonexistent/folder/d0.db");
     let error = database.prepare().await.unwrap_err();
     assert_eq!(error.cause().code, "TIM-S103", "{error:?}");
@@ -52,7 +52,7 @@ async fn a_file_in_a_folder_that_is_missing_is_unreachable() {
 
 #[tokio::test]
 #[ignore = "needs a database server"]
-async fn a_database_that_does_not_exist_is_refused_access() {
+async fn missing_database_is_reported_as_access_denied() {
     for engine in [Engine::Postgres, Engine::MariaDb] {
         let fresh = Fresh::new(engine).await;
         let (_, database) = node_with(CLUSTER, KEY, "d0", &format!("{}_missing", fresh.dsn));
@@ -61,10 +61,11 @@ async fn a_database_that_does_not_exist_is_refused_access() {
     }
 }
 
-/// The server ends a connection that idles in a transaction, and whoever takes it from the pool just then fails.
+/// The server would end a connection that idles in a transaction, and the next request that takes it from the pool
+/// would fail.
 #[tokio::test]
 #[ignore = "needs a database server"]
-async fn who_gives_up_at_any_step_leaves_no_transaction_open() {
+async fn cancellation_at_any_step_leaves_no_open_transaction() {
     const OPEN: &str = "SELECT pid::bigint FROM pg_stat_activity \
         WHERE datname = current_database() AND state = 'idle in transaction'";
     let fresh = Fresh::new(Engine::Postgres).await;
@@ -91,11 +92,11 @@ async fn who_gives_up_at_any_step_leaves_no_transaction_open() {
     }
 }
 
-async fn a_user_without_rights_changes_nothing_and_it_heals(engine: Engine) {
+async fn missing_privilege_changes_nothing_and_recovers_after_a_grant(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let name = fresh.dsn.rsplit('/').next().unwrap().to_owned();
     let (grants, dsn) = match engine {
-        // Files have no users; a folder that may not be written is no obstacle for root.
+        // SQLite has no users, and directory permissions do not stop root.
         Engine::Sqlite => return,
         Engine::Postgres => (
             [
@@ -135,7 +136,7 @@ async fn a_user_without_rights_changes_nothing_and_it_heals(engine: Engine) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn a_server_that_does_not_answer_is_a_timeout_and_heals() {
+async fn unresponsive_server_times_out_and_recovers() {
     let server = tokio::task::spawn_blocking(|| Server::start(Kind::MariaDb).unwrap())
         .await
         .unwrap();
@@ -168,10 +169,10 @@ async fn a_server_that_does_not_answer_is_a_timeout_and_heals() {
     assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
 }
 
-/// Carries the folder to [`full_disk_process`].
+/// The environment variable that passes the directory to [`full_disk_process`].
 const FULL_FOLDER: &str = "TIM_STORE_TEST_FULL_FOLDER";
 
-/// Small and large messages tried on the full disk.
+/// The number of small and large messages that are attempted on the full disk.
 const FULL_ATTEMPTS: usize = 60;
 
 fn assert_resent_message_is_not_refused(outcomes: &[ConversationOutcome]) {
@@ -187,7 +188,8 @@ fn assert_resent_message_is_not_refused(outcomes: &[ConversationOutcome]) {
     );
 }
 
-/// Writes a SQLite file on a small volume until it is full, then makes room.
+/// Writes to a SQLite file on a small volume until it is full, then frees space. Without [`FULL_FOLDER`] it does
+/// nothing.
 #[tokio::test]
 #[ignore = "runs only as a child of another test"]
 async fn full_disk_process() {
@@ -195,7 +197,7 @@ async fn full_disk_process() {
         return;
     };
     let (_, database) = node_with(CLUSTER, KEY, "d0", &format!("sqlite:{folder}/d0.db"));
-    // Takes the room that is made free below.
+    // Occupies the space that is freed below.
     std::fs::write(format!("{folder}/ballast"), vec![1; 1 << 20]).unwrap();
     database.prepare().await.unwrap();
     database.create_fences(&whole("d0")).await.unwrap();
@@ -226,7 +228,7 @@ async fn full_disk_process() {
         "{error:?}"
     );
     assert!(version > 4, "some of it was written");
-    // Whatever still fits is durable at once: a reader sees it.
+    // Every write that still fits is durable at once, and visible to a reader.
     for attempt in 0..FULL_ATTEMPTS {
         let size = if attempt % 3 == 0 { 10 } else { 100_000 };
         let messages = vec![pair.message(&vec![b'x'; size])];
@@ -248,7 +250,7 @@ async fn full_disk_process() {
     let mut resent = pair.batch(version, vec![pair.message(b"new")]);
     resent.submissions.extend(stored.submissions);
     assert_resent_message_is_not_refused(&database.refuse_for_full_disk(&[resent]).await.unwrap());
-    // Reads go on, and everything acknowledged is there.
+    // Reads still work, and every acknowledged message is stored.
     let state = state_of(&database, &pair).await;
     assert_eq!(state.version.0, version);
     std::fs::remove_file(format!("{folder}/ballast")).unwrap();
@@ -264,7 +266,7 @@ async fn full_disk_process() {
 }
 
 #[test]
-fn a_full_disk_refuses_writes_and_heals() {
+fn writes_fail_on_a_full_disk_and_recover() {
     let folder = tempfile::tempdir().unwrap();
     let script = r#"mount -t tmpfs -o size=4m tmpfs "$1" && shift && exec "$@""#;
     let output = Command::new("unshare")

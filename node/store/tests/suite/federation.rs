@@ -394,7 +394,7 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
 }
 
 #[tokio::test]
-async fn stranger_can_store_only_a_bounded_amount_until_the_user_acts() {
+async fn non_friend_can_store_only_a_bounded_amount_until_the_user_acts() {
     let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
     let (request, both) = (Request::direct(&bob, alice.address), [&alice, &bob]);
@@ -457,7 +457,7 @@ async fn logged_record_ends_a_former_hosts_authority() {
     gamma.ship(&alpha, chat, &[&alice, &moved]).await;
     assert_eq!(alpha.site.database.next_hosting_tasks(10).await.unwrap().len(), 1);
 
-    // The former host has not heard of the move.
+    // The former host has not received the new host record.
     let at_former_host = Request::direct(&bob, alice.address);
     beta.send(&at_former_host, Operation::BlockAccount, b"").await;
     beta.ship(&alpha, chat, &[&alice, &bob]).await;

@@ -1,13 +1,13 @@
-//! Size, schema and count of a database.
+//! A database's size, schema version and message count.
 
 use crate::support::{Engine, Fresh, Pair, append_one, on_every_engine, stored};
 use std::time::Duration;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-on_every_engine!(a_database_tells_its_size_its_schema_and_what_it_holds);
+on_every_engine!(database_reports_size_schema_and_message_count);
 
-async fn a_database_tells_its_size_its_schema_and_what_it_holds(engine: Engine) {
+async fn database_reports_size_schema_and_message_count(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     assert!(database.size_bytes(TIMEOUT).await.unwrap() > 10_000);
@@ -20,7 +20,7 @@ async fn a_database_tells_its_size_its_schema_and_what_it_holds(engine: Engine) 
     assert_eq!(count().await, counted(0));
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    // Whoever asks and answers says something, too.
+    // The friend request and its acceptance count as messages.
     assert_eq!(count().await, counted(2));
     let messages = vec![pair.message(b"one"), pair.message(b"two")];
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Pages of history and of what is delivered: bounded in bytes, and found without reading what lies between.
+//! Pages of history and of delivery: their byte limit, and the search by timestamp.
 
 use tim_core::id::{Mid, Seq};
 use tim_store::{Database, EntriesAfter, HistoryQuery};
@@ -6,9 +6,9 @@ use tim_store::{Database, EntriesAfter, HistoryQuery};
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, append_one, on_every_engine, stored};
 
 on_every_engine!(
-    a_page_is_bounded_in_bytes_and_gets_everybody_on,
+    page_is_bounded_in_bytes_and_always_makes_progress,
     large_entries_among_small_ones_are_delivered_whole,
-    a_moment_is_found_without_reading_what_came_after_it,
+    timestamp_is_found_without_reading_newer_entries,
 );
 
 const KIB: usize = 1 << 10;
@@ -24,7 +24,7 @@ fn newest(pair: &Pair) -> HistoryQuery {
     }
 }
 
-/// Entries 3 to 22, by the number of KiB that each has; its first byte is its number.
+/// Stores entries 3 to 22 and returns their lengths. The first byte of each is its number.
 async fn talk(database: &Database, pair: &Pair) -> Vec<usize> {
     pair.befriend(database).await;
     let lengths: Vec<usize> = (3..23)
@@ -40,12 +40,12 @@ async fn talk(database: &Database, pair: &Pair) -> Vec<usize> {
     lengths
 }
 
-async fn a_page_is_bounded_in_bytes_and_gets_everybody_on(engine: Engine) {
+async fn page_is_bounded_in_bytes_and_always_makes_progress(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     let lengths = talk(&database, &pair).await;
-    // As clients do: from the oldest that they have, itself included.
+    // Like a client, request the page that starts with the oldest known message.
     for max_bytes in [300 * KIB, 1] {
         let (mut up_to, mut read) = (None, Vec::new());
         while up_to != Some(Mid(3)) {
@@ -57,7 +57,7 @@ async fn a_page_is_bounded_in_bytes_and_gets_everybody_on(engine: Engine) {
             let page = database.history(query).await.unwrap();
             let bytes: usize = page.iter().map(|entry| entry.body.len()).sum();
             assert!(bytes <= max_bytes || page.len() == 2, "{bytes} bytes");
-            assert!(page.len() > 1, "nobody would get on");
+            assert!(page.len() > 1, "a client would make no progress");
             for entry in page.iter().filter(|entry| Some(entry.mid()) != up_to) {
                 assert_eq!(u64::from(entry.body[0]), entry.seq.0);
                 read.push((entry.seq.0, entry.body.len()));
@@ -92,13 +92,13 @@ async fn large_entries_among_small_ones_are_delivered_whole(engine: Engine) {
     assert_eq!(read, (3..23).zip(lengths).collect::<Vec<_>>());
 }
 
-async fn a_moment_is_found_without_reading_what_came_after_it(engine: Engine) {
+async fn timestamp_is_found_without_reading_newer_entries(engine: Engine) {
     const ENTRIES: u64 = 5_000;
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    // Many in each microsecond.
+    // Many entries share each microsecond.
     for moment in 0..ENTRIES / 500 {
         let said = (0..500).map(|_| pair.message(b"text")).collect();
         let batch = pair.batch(2 + moment, said);

@@ -15,7 +15,7 @@ on_every_engine!(
     host_record_never_goes_back_and_only_hosted_addresses_are_listed,
     claim_changes_only_from_the_expected_value,
     cluster_keeps_its_newest_record_and_stays_known,
-    cached_key_record_yields_to_real_keys,
+    cached_key_record_never_replaces_real_keys,
     local_account_with_the_name_of_an_address_is_found,
 );
 
@@ -157,7 +157,7 @@ async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
     }
 }
 
-async fn cached_key_record_yields_to_real_keys(engine: Engine) {
+async fn cached_key_record_never_replaces_real_keys(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, id) = (fresh.node().await, address(1).account());
     create(&database, &id, ADDRESS_CREDENTIAL).await;

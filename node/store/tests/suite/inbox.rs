@@ -222,7 +222,7 @@ async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {
     assert_eq!(shown(&details(&east.database, &[&pair]).await[0]), ("east", 5));
 }
 
-/// What one data centre knows in the model.
+/// The model's state of one data centre.
 #[derive(Debug, Clone, Default)]
 struct Known {
     /// Each message, and whether it is the reader's.

@@ -1,10 +1,10 @@
-//! One suite for every engine: what the store promises holds on SQLite, PostgreSQL and MariaDB alike.
+//! The store's tests. Most run on SQLite, PostgreSQL and MariaDB; the cases that need a server are ignored by default.
 
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
     clippy::too_many_lines,
-    reason = "tests stop at the first surprise, and a scenario is told in one piece"
+    reason = "tests panic on failure, and a scenario reads best as one function"
 )]
 
 use tim_test_support::database;

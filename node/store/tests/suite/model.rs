@@ -17,7 +17,7 @@ use tim_store::{Admitted, Advanced, CursorAdvance, Database, PlantedBug, Store};
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, database_name, migrate_online, submission};
 
-/// One submission of a generated batch: small ranges, so that the same message comes again in every way it can.
+/// One submission of a generated batch. The value ranges are small, so that every kind of duplicate occurs.
 #[derive(Debug, Clone)]
 struct Sent {
     key: u8,
@@ -64,7 +64,7 @@ enum Belief {
     Remembered,
 }
 
-/// What one conversation receives in a round.
+/// The input of one conversation in a round.
 #[derive(Debug, Clone)]
 struct Turn {
     /// The other node commits this first.
@@ -197,7 +197,7 @@ impl Model {
         Advanced::Moved
     }
 
-    /// What the store must answer: the decision, over all entries of the conversation.
+    /// Returns the expected result: the pure decision over all entries of the conversation.
     fn append(&mut self, batch: &ConversationBatch, now_ns: i64) -> Decision {
         let state = self.states.entry(batch.conversation).or_default();
         let entries = self.entries.entry(batch.conversation).or_default();
@@ -263,7 +263,7 @@ fn made(pair: &Pair, sent: &Sent) -> Submission {
         (&pair.one, &pair.other)
     };
     let mut made = submission(pair, sender, peer, sent.operation, &[sent.content]);
-    // A message key belongs to one message: who sends it, what it says and the client's id of it follow from it.
+    // A message key identifies one message, so it encodes the sender, the content and the client ID.
     let mut key = [sent.key ^ u8::from(sent.by_other) << 6 ^ sent.content << 7; 16];
     key[0] = sent.client_id.map_or(0, |id| id.to_le_bytes()[0] + 1);
     made.key = MessageKey(key);
@@ -273,7 +273,7 @@ fn made(pair: &Pair, sent: &Sent) -> Submission {
     made
 }
 
-/// The same numbers as operations on a room.
+/// Reinterprets a generated submission as a room operation.
 fn in_room(room: &Room, mut made: Submission, sent: &Sent) -> Submission {
     use RoomOperation::*;
     let plain = [Message, Message, Join, Pull, Kick, Refuse, Block, Ban, Leave];
@@ -458,7 +458,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_store_decides_as_the_model_does(rounds in rounds()) {
+    fn store_matches_the_model(rounds in rounds()) {
         block_on(compare(Engine::Sqlite, &rounds, None))?;
     }
 }
@@ -473,7 +473,7 @@ fn fixed_histories() -> impl Iterator<Item = Vec<Round>> {
 
 #[test]
 #[ignore = "needs a database server"]
-fn commits_from_the_cache_decide_as_the_model_does() {
+fn cached_commits_match_the_model() {
     let run = |rounds: Vec<Round>| block_on(compare(Engine::Postgres, &rounds, None)).unwrap();
     let cached: u64 = fixed_histories().map(run).sum();
     assert!(cached >= 30, "only {cached} batches were decided on a cache");

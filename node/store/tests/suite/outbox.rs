@@ -1,4 +1,4 @@
-//! Events for others outside: one per message, in its transaction, until it has been handed over.
+//! The outbox: one event per message, written in its transaction and kept until it is delivered.
 
 use tim_core::conversation::{ConversationOutcome, Operation, RoomOperation};
 use tim_core::placement;
@@ -50,7 +50,7 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     let messages = [pair.message(b"one"), pair.message(b"two")];
     let outcome = append_one(&database, pair.batch(2, messages.to_vec())).await;
     assert_eq!(stored(&outcome).len(), 2);
-    // A repetition is known and no news.
+    // A duplicate adds no event.
     append_one(&database, pair.batch(3, messages.to_vec())).await;
     let events = database.waiting_events(Recipient::Webhook, 10).await.unwrap();
     assert_eq!(events.len(), 2, "and none of the friend requests: {events:?}");
@@ -90,7 +90,7 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     );
 }
 
-async fn without_a_wish_there_is_no_content_and_no_event(engine: Engine) {
+async fn events_and_their_content_are_off_by_default(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh, false).await;
     let pair = Pair::new("alice", "bob");
@@ -109,7 +109,7 @@ async fn without_a_wish_there_is_no_content_and_no_event(engine: Engine) {
     );
 }
 
-async fn rooms_tell_what_is_said_and_what_changes(engine: Engine) {
+async fn room_messages_and_changes_add_events(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh, true).await;
     let mut room = Room::named("room");
@@ -140,7 +140,7 @@ async fn rooms_tell_what_is_said_and_what_changes(engine: Engine) {
         }
     }
     assert_eq!(said, 1);
-    // An application changes nothing. All were made at one moment, so they come in any order.
+    // A join request adds no event. All events have the same timestamp, so their order is arbitrary.
     let expected = [
         RoomNews::Created,
         RoomNews::Joined(account("p")),
@@ -153,7 +153,7 @@ async fn rooms_tell_what_is_said_and_what_changes(engine: Engine) {
 
 const RECIPIENTS: [Recipient; 2] = [Recipient::Webhook, Recipient::LoginStates];
 
-async fn presence_waits_for_each_recipient_on_its_own(engine: Engine) {
+async fn presence_events_are_queued_per_recipient(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let alice = account("alice");
@@ -182,7 +182,7 @@ async fn put(database: &Database, names: &[&str], online: bool, at_ns: i64) -> V
     news.collect()
 }
 
-async fn recipients_hear_of_each_change_once_and_who_is_held_for_online_is_known(engine: Engine) {
+async fn presence_change_is_reported_once_and_online_accounts_are_listed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     assert_eq!(put(&database, &["alice"], false, NOW_NS).await, [false]);
@@ -203,7 +203,7 @@ async fn recipients_hear_of_each_change_once_and_who_is_held_for_online_is_known
     );
     assert_eq!(put(&database, &["bob"], false, NOW_NS + 3).await, [false]);
     assert_eq!(database.held_for_online(None, 10).await.unwrap().len(), 1);
-    // Also where the row has been swept meanwhile, and where it has not.
+    // The change is reported whether or not the old marker has been swept.
     assert_eq!(put(&database, &["carol"], true, NOW_NS + 4).await, [true]);
     database.sweep_expired(0).await.unwrap();
     assert_eq!(put(&database, &["bob"], true, NOW_NS + 4).await, [true]);
@@ -212,8 +212,8 @@ async fn recipients_hear_of_each_change_once_and_who_is_held_for_online_is_known
     assert_eq!(events.len(), 7);
 }
 
-/// Old events of a range that is elsewhere, or on its way here, hide no others.
-async fn events_of_a_range_that_has_moved_keep_nobody_waiting(engine: Engine) {
+/// Old events of a range that has moved away or is incoming do not hide the others.
+async fn events_of_a_moved_range_do_not_block_the_others(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let database = store.database(&database_name("d0")).unwrap();
@@ -232,7 +232,7 @@ async fn events_of_a_range_that_has_moved_keep_nobody_waiting(engine: Engine) {
     assert!(events.iter().all(|event| event.at_ns == NOW_NS + 1));
 }
 
-async fn a_database_of_the_version_before_gets_its_outbox(engine: Engine) {
+async fn older_database_gets_the_outbox(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     drop(fresh.node().await);
     let mut raw = Raw::open(&fresh).await;
@@ -252,10 +252,10 @@ async fn a_database_of_the_version_before_gets_its_outbox(engine: Engine) {
 
 on_every_engine!(
     every_message_leaves_one_event_until_it_is_removed,
-    without_a_wish_there_is_no_content_and_no_event,
-    rooms_tell_what_is_said_and_what_changes,
-    presence_waits_for_each_recipient_on_its_own,
-    recipients_hear_of_each_change_once_and_who_is_held_for_online_is_known,
-    events_of_a_range_that_has_moved_keep_nobody_waiting,
-    a_database_of_the_version_before_gets_its_outbox,
+    events_and_their_content_are_off_by_default,
+    room_messages_and_changes_add_events,
+    presence_events_are_queued_per_recipient,
+    presence_change_is_reported_once_and_online_accounts_are_listed,
+    events_of_a_moved_range_do_not_block_the_others,
+    older_database_gets_the_outbox,
 );

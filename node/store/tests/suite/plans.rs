@@ -1,5 +1,4 @@
-//! The plans of the statements that chat consists of, on every engine, in databases that hold something: none of them
-//! reads a whole table.
+//! Checks the query plans of the hot path on every engine, in filled databases: no statement scans a whole table.
 
 mod account_keys;
 mod encryption;
@@ -25,13 +24,13 @@ use crate::support::{self, EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 
 const PAIRS: usize = 300;
 const ROUNDS: usize = 4;
-/// The room that is talked in.
+/// The index of the room that gets messages.
 const ROOM: usize = 7;
 const MESSAGES_PER_ROUND: usize = 10;
-/// Far in the future of every test.
+/// Later than any time in the tests.
 const LATER_MS: i64 = 4_000_000_000_000;
-/// Read whole on purpose: one row for each range of the database, one for each account that is just being deleted, and the
-/// 200 conversations of a page; what a limited count counts is no table.
+/// Tables and aliases that may be scanned: they have one row per range, one per pending deletion, or the 200
+/// conversations of a page. The subquery of a limited count is not a table.
 const SMALL: [&str; 7] = [
     "f",
     "tim_fence",
@@ -41,13 +40,13 @@ const SMALL: [&str; 7] = [
     "waiting",
     "counted",
 ];
-/// Statements that look through a table from time to time: of tokens that live for minutes, and of blocked accounts.
+/// Periodic scans: of tokens, which live for minutes, and of account blocks.
 const WALKS: [&str; 3] = [
     "DELETE FROM tim_token WHERE slot >=",
     "DELETE FROM tim_account_block WHERE slot >=",
     "until_ms > ? AND version > ?",
 ];
-/// Searches that have to use these indexes: with another one they would read a conversation from its beginning.
+/// Lookups that must use these indexes. With any other, they would scan a conversation from its start.
 const SEARCHES: [(&str, &str); 10] = [
     ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
@@ -60,7 +59,7 @@ const SEARCHES: [(&str, &str); 10] = [
     ("m.message = e.message", "tim_message_key"),
     ("m.client_key = e.client_key", "tim_message_client"),
 ];
-/// No index knows times: a statement with such a condition reads every newer entry.
+/// No index covers timestamps, so a statement with this condition reads every newer entry.
 const WITHOUT_INDEX: &str = "m.timestamp_ns <=";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -142,7 +141,7 @@ fn reads_too_much(explained: &Explained) -> bool {
         .any(|table| !SMALL.contains(&table.as_str()))
 }
 
-/// Accounts with friends and messages.
+/// Creates accounts with friends and messages.
 async fn fill(database: &Database) -> Vec<Pair> {
     let pairs: Vec<Pair> = (0..PAIRS)
         .map(|number| Pair::new(&format!("one-{number}"), &format!("other-{number}")))
@@ -174,7 +173,7 @@ async fn fill(database: &Database) -> Vec<Pair> {
     pairs
 }
 
-/// Both move their cursors.
+/// Advances the cursors of both accounts.
 async fn confirm(database: &Database, pair: &Pair, [from, to]: [u64; 2]) {
     let advances = [&pair.one, &pair.other].map(|account| CursorAdvance {
         conversation: pair.id,
@@ -200,12 +199,12 @@ async fn list(database: &Database, pair: &Pair) {
     database.list_conversations(&entries).await.unwrap();
 }
 
-/// When a round of messages is stored.
+/// Returns the time at which a round of messages is stored.
 fn moment(round: usize) -> i64 {
     NOW_NS + 1_000_000 * (1 + round as i64)
 }
 
-/// One group commit over all pairs.
+/// Runs one group commit over all pairs.
 async fn say(database: &Database, pairs: &[Pair], (count, round): (usize, usize)) {
     let conversations: Vec<_> = pairs.iter().map(|pair| (pair.id, EPOCH)).collect();
     let states = database.open_conversations(&conversations).await.unwrap();
@@ -224,7 +223,7 @@ async fn say(database: &Database, pairs: &[Pair], (count, round): (usize, usize)
     }
 }
 
-/// As the engines do by themselves after a while.
+/// Updates the planner's statistics, as the engines eventually do by themselves.
 async fn analyze(fresh: &Fresh) {
     let mut raw = Raw::open(fresh).await;
     match fresh.engine {
@@ -236,7 +235,7 @@ async fn analyze(fresh: &Fresh) {
     }
 }
 
-/// Everything that happens while people log in and chat.
+/// Runs every statement of logging in and chatting.
 async fn chat(database: &Database, pairs: &[Pair]) {
     let pair = &pairs[PAIRS / 2];
     database.find_account(EPOCH, &pair.one).await.unwrap().unwrap();
@@ -264,7 +263,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    // What was said before the second round, of which most is newer.
+    // The messages before the second round. Most of the conversation is newer.
     let not_after_ns = Some(moment(1) - 1);
     let page = async |query| {
         let page = database.history(query).await.unwrap();
@@ -280,7 +279,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
     assert_eq!(page(first_round).await, (10, 12));
 }
 
-/// One message by its client's own id, and that message taken back.
+/// Sends a message with a client ID, and revokes it.
 async fn take_back(database: &Database, pair: &Pair) {
     let mut said = pair.message(b"a mistake");
     said.client_id = Some(77);
@@ -299,7 +298,7 @@ async fn take_back(database: &Database, pair: &Pair) {
     assert_eq!(support::stored(&outcome).len(), 1);
 }
 
-/// What a session's node reads and writes to deliver.
+/// Runs the reads and writes of delivery.
 async fn deliver(database: &Database, pair: &Pair) {
     let positions: Vec<PositionQuery> = [&pair.one, &pair.other]
         .map(|account| PositionQuery {

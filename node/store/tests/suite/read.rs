@@ -1,4 +1,4 @@
-//! Reading for delivery, for history and for logins; moving cursors.
+//! Reads for delivery, history and logins, and cursor updates.
 
 use tim_core::conversation::{FenceRefusal, Operation};
 use tim_core::id::{DeviceClass, Epoch, Mid, Seq};
@@ -14,11 +14,11 @@ on_every_engine!(
     entries_are_limited_by_count_and_by_bytes,
     history_is_newest_first_and_has_messages_only,
     positions_of_many_sessions_take_one_query,
-    grown_conversations_are_told_from_the_others,
-    a_cursor_moves_from_the_value_that_was_seen,
+    conversations_with_new_entries_are_detected,
+    cursor_advances_only_from_the_expected_value,
     two_writers_of_one_cursor_do_not_both_win,
     lists_are_read_back_for_many_accounts_at_once,
-    an_epoch_that_is_not_the_fences_is_refused,
+    wrong_epoch_is_refused,
 );
 
 fn after(pair: &Pair, after: u64) -> EntriesAfter {
@@ -171,7 +171,7 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
     }
 }
 
-async fn grown_conversations_are_told_from_the_others(engine: Engine) {
+async fn conversations_with_new_entries_are_detected(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let (friends, strangers) = (Pair::new("alice", "bob"), Pair::new("alice", "carol"));
@@ -203,7 +203,7 @@ async fn grown_conversations_are_told_from_the_others(engine: Engine) {
     );
 }
 
-async fn a_cursor_moves_from_the_value_that_was_seen(engine: Engine) {
+async fn cursor_advances_only_from_the_expected_value(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -213,7 +213,7 @@ async fn a_cursor_moves_from_the_value_that_was_seen(engine: Engine) {
         answers.into_iter().map(Result::unwrap).collect::<Vec<_>>()
     };
     let moved = Advanced::Moved;
-    // In one batch a later one sees what an earlier one has done.
+    // Within a batch, a later update sees the result of an earlier one.
     let first = [
         advance(&pair, 1, 0, 4),
         advance(&pair, 1, 4, 6),
@@ -248,7 +248,7 @@ async fn two_writers_of_one_cursor_do_not_both_win(engine: Engine) {
     let nodes = [fresh.node().await, fresh.node().await];
     let pair = Pair::new("alice", "bob");
     pair.befriend(&nodes[0]).await;
-    // The first round meets no row, the later ones meet the row of the round before.
+    // The first round creates the row, and the later ones update it.
     for round in 0..8_u64 {
         let from = round * 10;
         let one = [advance(&pair, 1, from, from + 10)];
@@ -342,7 +342,7 @@ async fn lists_are_read_back_for_many_accounts_at_once(engine: Engine) {
     );
 }
 
-async fn an_epoch_that_is_not_the_fences_is_refused(engine: Engine) {
+async fn wrong_epoch_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -373,7 +373,7 @@ async fn an_epoch_that_is_not_the_fences_is_refused(engine: Engine) {
         .await
         .unwrap();
     assert_eq!(moved, [Err(FenceRefusal::Stale), Ok(Advanced::Moved)]);
-    // What the fence refuses leaves the batch, the rest commits.
+    // The conversation that the fence refuses is skipped, and the rest of the batch commits.
     let other = Pair::new("carol", "dave");
     let mut stale = pair.batch(2, vec![pair.message(b"text")]);
     stale.epoch = wrong;

@@ -1,4 +1,4 @@
-//! Moving a range between databases of any two engines while people write, and every way it can be disturbed.
+//! Moves a range between databases of any two engines, under write load and with injected failures.
 
 mod compatibility;
 mod coordinated;
@@ -32,7 +32,7 @@ macro_rules! between {
             use super::*;
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             $(#[$attribute])*
-            async fn a_quiet_range_moves_whole() {
+            async fn idle_range_moves_completely() {
                 within_limit(a_quiet_range_moves(Engine::$source, Engine::$target)).await;
             }
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -68,7 +68,7 @@ async fn a_quiet_range_moves(source: Engine, target: Engine) {
     assert!(split.is_equal(&store).await);
     split.finish(&store).await;
     check_filled(&store, &pairs).await;
-    // Nothing of the range is left behind, and the fence row points to who has it.
+    // No row of the range is left in the source, and its fence points to the target.
     for table in MOVED_TABLES.into_iter().chain(["change"]) {
         let text = format!("SELECT COUNT(*) FROM tim_{table} WHERE slot >= {}", HALF.0);
         assert_eq!(split.source.sql(&text).await, "0", "{table}");
@@ -128,7 +128,7 @@ async fn a_range_moves_while_people_write(split: Split) {
     }
     assert!(split.is_equal(&store).await);
     split.finish(&store).await;
-    // People go on writing behind the cut, at the new place.
+    // Writes continue after the cutover, in the target.
     await_cached_commit(&nodes[moving], split.target.engine).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     done.store(true, Ordering::SeqCst);
@@ -184,7 +184,7 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     twice(first, verified).await;
     twice(Step::Close { attempt: 1 }, Done::Ok).await;
     twice(Step::Reopen { attempt: 1 }, Done::Ok).await;
-    // The `close` of an attempt that was given up comes too late.
+    // A delayed `close` of an aborted attempt is ignored.
     twice(Step::Close { attempt: 1 }, Done::Ok).await;
     let closing = store
         .database(&database_name("d0"))
@@ -196,7 +196,7 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     twice(Step::Move { attempt: 1 }, Done::Moved(false)).await;
     twice(Step::Close { attempt: 2 }, Done::Ok).await;
     twice(Step::Move { attempt: 2 }, Done::Moved(true)).await;
-    // Whatever of before comes late finds the work done and changes nothing.
+    // Delayed earlier steps find their work done, and change nothing.
     twice(Step::Reopen { attempt: 2 }, Done::Moved(true)).await;
     twice(Step::MarkSource, Done::Ok).await;
     twice(Step::DrainChanges, Done::Drained { left: 0 }).await;

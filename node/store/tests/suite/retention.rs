@@ -1,4 +1,4 @@
-//! What is too old, or too much, goes; what is waited for stays as long as that is wanted. Time is what the tests say.
+//! Retention by age and by count, and the longer limit for undelivered entries. The tests supply the time.
 
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
@@ -13,13 +13,13 @@ use crate::support::{
 };
 
 on_every_engine!(
-    what_is_old_goes_and_nothing_else,
-    a_long_conversation_goes_in_pieces,
-    only_so_many_entries_stay,
-    what_waits_for_a_device_has_a_time_of_its_own,
-    every_kind_of_conversation_has_its_own_time,
-    a_walk_sees_every_conversation_once,
-    a_range_that_is_copied_is_left_alone,
+    only_expired_entries_are_deleted,
+    long_conversation_is_trimmed_in_batches,
+    entry_count_is_limited,
+    undelivered_entries_have_their_own_age_limit,
+    each_kind_of_conversation_has_its_own_age_limit,
+    scan_visits_every_conversation_once,
+    range_is_not_trimmed_during_a_copy,
 );
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -38,7 +38,7 @@ fn direct(keep: Keep) -> Retention {
     }
 }
 
-/// A whole walk; how many entries have gone.
+/// Runs a whole scan, and returns the number of deleted entries.
 async fn walk(database: &Database, retention: &Retention, now_ns: i64) -> u64 {
     let mut behind = None;
     let mut removed = 0;
@@ -85,7 +85,7 @@ async fn confirm(database: &Database, conversation: ConversationId, of: &Account
     database.advance_cursors(&[advance]).await.unwrap();
 }
 
-async fn what_is_old_goes_and_nothing_else(engine: Engine) {
+async fn only_expired_entries_are_deleted(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -105,12 +105,12 @@ async fn what_is_old_goes_and_nothing_else(engine: Engine) {
         0,
         "nothing is left to do"
     );
-    // The conversation goes on where it was, and is still between friends.
+    // The conversation continues at its old head, and the accounts are still friends.
     say(&database, &pair, 4, 1, now_ns).await;
     assert_eq!(left(&database, pair.id).await, [6, 7, 8]);
 }
 
-async fn a_long_conversation_goes_in_pieces(engine: Engine) {
+async fn long_conversation_is_trimmed_in_batches(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -127,7 +127,7 @@ async fn a_long_conversation_goes_in_pieces(engine: Engine) {
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_trimmed").await, "1");
 }
 
-async fn only_so_many_entries_stay(engine: Engine) {
+async fn entry_count_is_limited(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -151,7 +151,7 @@ async fn only_so_many_entries_stay(engine: Engine) {
     assert_eq!(walk(&database, &direct(most), NOW_NS).await, 0);
 }
 
-async fn what_waits_for_a_device_has_a_time_of_its_own(engine: Engine) {
+async fn undelivered_entries_have_their_own_age_limit(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -174,7 +174,7 @@ async fn what_waits_for_a_device_has_a_time_of_its_own(engine: Engine) {
     assert_eq!(walk(&database, &retention, NOW_NS + 25 * HOUR_NS).await, 4);
 }
 
-async fn every_kind_of_conversation_has_its_own_time(engine: Engine) {
+async fn each_kind_of_conversation_has_its_own_age_limit(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -214,11 +214,11 @@ async fn every_kind_of_conversation_has_its_own_time(engine: Engine) {
         },
         ..Retention::default()
     };
-    assert_eq!(walk(&database, &only, now_ns).await, 2, "rooms wait for nobody");
+    assert_eq!(walk(&database, &only, now_ns).await, 2, "rooms ignore cursors");
     assert_eq!(counts(database.clone()).await, (2, 0, 0));
 }
 
-async fn a_walk_sees_every_conversation_once(engine: Engine) {
+async fn scan_visits_every_conversation_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pairs: Vec<Pair> = (0..450)
@@ -258,7 +258,7 @@ async fn a_walk_sees_every_conversation_once(engine: Engine) {
     assert_eq!(walk(&database, &retention, NOW_NS + 2 * HOUR_NS).await, 450);
 }
 
-async fn a_range_that_is_copied_is_left_alone(engine: Engine) {
+async fn range_is_not_trimmed_during_a_copy(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let (source, target) = ["d0", "d1"]

@@ -1,4 +1,4 @@
-//! Rooms: what is decided about them is stored whole, and read as homes, sessions and lists need it.
+//! Rooms: storing each decision, and the reads of homes, sessions and lists.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use tim_store::{CursorAdvance, Database, EntriesAfter, HistoryQuery, PositionQue
 use crate::support::{EPOCH, Engine, Fresh, account, append_one, next_key, on_every_engine};
 
 on_every_engine!(
-    a_room_is_made_filled_and_talked_in,
-    who_is_removed_keeps_what_was_said_until_then,
-    a_room_of_many_is_read_page_by_page,
-    what_is_repeated_is_known_and_nothing_is_readable,
+    room_stores_its_members_and_messages,
+    removed_member_sees_only_earlier_messages,
+    large_room_is_read_in_pages,
+    room_retries_are_recognised_and_rows_are_encrypted,
 );
 
-/// A room and its database, as its home uses it.
+/// A room, as its home tracks it.
 pub(crate) struct Room {
     pub(crate) id: RoomId,
     pub(crate) conversation: ConversationId,
@@ -102,7 +102,7 @@ impl Room {
         verdicts
     }
 
-    /// One operation; the place of its entry.
+    /// Submits one operation, and returns the position of its entry.
     pub(crate) async fn ask(
         &mut self,
         database: &Database,
@@ -142,7 +142,7 @@ impl Room {
     }
 }
 
-async fn a_room_is_made_filled_and_talked_in(engine: Engine) {
+async fn room_stores_its_members_and_messages(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let mut room = Room::named("room");
@@ -200,7 +200,7 @@ async fn a_room_is_made_filled_and_talked_in(engine: Engine) {
     assert_eq!(
         quiet.pass(&founder, Seq(1)),
         Seq(3),
-        "who came is no news to the founder"
+        "joins are invisible to the founder"
     );
     assert_eq!(quiet.pass(&founder, Seq(3)), Seq(3));
     let query = HistoryQuery {
@@ -230,7 +230,7 @@ async fn a_room_is_made_filled_and_talked_in(engine: Engine) {
     assert_eq!(found, [Some(Standing::MEMBER), Some(Standing::APPLIED), None]);
 }
 
-async fn who_is_removed_keeps_what_was_said_until_then(engine: Engine) {
+async fn removed_member_sees_only_earlier_messages(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let mut room = Room::named("room");
@@ -281,7 +281,7 @@ async fn who_is_removed_keeps_what_was_said_until_then(engine: Engine) {
     assert_eq!(room.position(&database, "p").await.cursor(&p, class), kicked);
 }
 
-async fn a_room_of_many_is_read_page_by_page(engine: Engine) {
+async fn large_room_is_read_in_pages(engine: Engine) {
     const MEMBERS: usize = 12_000;
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
@@ -338,7 +338,7 @@ async fn a_room_of_many_is_read_page_by_page(engine: Engine) {
     );
 }
 
-async fn what_is_repeated_is_known_and_nothing_is_readable(engine: Engine) {
+async fn room_retries_are_recognised_and_rows_are_encrypted(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let mut room = Room::named("room-with-a-name");

@@ -157,7 +157,7 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
     );
     rotate(&old).await;
 
-    // Whoever has the first key and can write to the database adds a row with it.
+    // An attacker with the first key and write access to the database adds a row with that key.
     fresh.sql("UPDATE tim_storage_key SET active = 1").await;
     old.create_account(EPOCH, &forged).await.unwrap();
     fresh.sql("UPDATE tim_storage_key SET active = 2").await;

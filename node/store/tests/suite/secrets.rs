@@ -1,4 +1,4 @@
-//! Invariant I8: the databases hold no readable message, name, profile or account id.
+//! Invariant I8: the databases hold no readable message, name, profile or account ID.
 
 use std::path::Path;
 
@@ -11,11 +11,11 @@ use crate::replication::site::Site;
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, submission};
 
-on_every_engine!(nothing_that_people_wrote_is_readable);
+on_every_engine!(database_dump_contains_no_plaintext);
 
-/// A page of SQLite has 4 KiB: one message lies in a page with others, the other one has pages of its own.
+/// A SQLite page has 4 KiB, so the small message shares a page and the large one has overflow pages.
 #[tokio::test]
-async fn nothing_that_was_taken_away_is_left_in_a_sqlite_file() {
+async fn erased_ciphertext_is_not_left_in_a_sqlite_file() {
     let fresh = Fresh::new(Engine::Sqlite).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -28,7 +28,7 @@ async fn nothing_that_was_taken_away_is_left_in_a_sqlite_file() {
         let hex = fresh
             .sql(&format!("SELECT hex(sealed) FROM tim_message WHERE seq = {seq}"))
             .await;
-        // The end of it: the beginning of a free place holds SQLite's own notes.
+        // Searches for the end of the value, because SQLite writes its own header over the start of a free block.
         sealed.push(from_hex(&hex[hex.len() - 64..]));
     }
     assert_eq!(found_in_file(&fresh, &sealed).await, [true, true]);
@@ -53,7 +53,7 @@ fn from_hex(digits: &str) -> Vec<u8> {
     (0..digits.len()).step_by(2).map(byte).collect()
 }
 
-/// Which of these bytes a database's file holds, once it has taken what was in its log.
+/// Returns whether the database file contains each byte string, after a checkpoint.
 async fn found_in_file(fresh: &Fresh, sought: &[Vec<u8>]) -> Vec<bool> {
     fresh.sql("PRAGMA wal_checkpoint(TRUNCATE)").await;
     let file = std::fs::read(fresh.directory.path().join("d0.db")).unwrap();
@@ -72,7 +72,7 @@ const CANARIES: [&str; 8] = [
     "the topic of the room",
 ];
 
-async fn nothing_that_people_wrote_is_readable(engine: Engine) {
+async fn database_dump_contains_no_plaintext(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new(CANARIES[0], CANARIES[1]);
@@ -152,7 +152,7 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "4");
 
     let bytes = dump(&fresh).await;
-    // The dump is worth something only if it has what is known to be there in the clear.
+    // Checks the dump itself: it must contain a value that is stored unencrypted.
     assert!(
         contains(&bytes, b"cluster-1"),
         "the dump of {} bytes misses the binding",
@@ -170,7 +170,7 @@ pub(crate) fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
 }
 
-/// SQLite: every byte of every file. The servers: every column of every table of the database, as bytes.
+/// Returns every byte of every file on SQLite, and every column of every table on a server.
 pub(crate) async fn dump(fresh: &Fresh) -> Vec<u8> {
     use sqlx::{Connection as _, Row as _};
     match fresh.engine {
@@ -183,7 +183,7 @@ pub(crate) async fn dump(fresh: &Fresh) -> Vec<u8> {
             let mut bytes = Vec::new();
             for column in columns {
                 let (table, column): (String, String) = (column.get(0), column.get(1));
-                // Sent as text; bytea in its escape form shows printable bytes as they are.
+                // The result is text. In its escape format, `bytea` shows printable bytes unchanged.
                 let text = format!(
                     "SELECT convert_to(CASE WHEN pg_typeof({column})::text = 'bytea' \
                      THEN encode({column}::text::bytea, 'escape') ELSE {column}::text END, 'UTF8') FROM {table}"

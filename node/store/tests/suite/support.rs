@@ -1,4 +1,4 @@
-//! Fresh databases of every engine, and shorthand for what the tests talk about.
+//! Empty databases on every engine, and helpers for accounts and conversations.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -26,7 +26,8 @@ pub(crate) enum Engine {
     MariaDb,
 }
 
-/// Makes one test per engine out of an asynchronous function that takes the engine.
+/// Declares one test per engine for each asynchronous function that takes the engine. Attributes apply to the SQLite
+/// case.
 macro_rules! on_every_engine {
     ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod sqlite { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] $(#[$attribute])*
@@ -54,7 +55,7 @@ static POSTGRES: LazyLock<Mutex<Server>> =
     LazyLock::new(|| Mutex::new(Server::start(Kind::Postgres).unwrap()));
 static MARIADB: LazyLock<Mutex<Server>> = LazyLock::new(|| Mutex::new(Server::start(Kind::MariaDb).unwrap()));
 
-/// An empty database of one engine; several stores may be opened on it, as several nodes would.
+/// An empty database of one engine. Several stores may be opened on it, to act as several nodes.
 pub(crate) struct Fresh {
     pub(crate) engine: Engine,
     pub(crate) dsn: String,
@@ -82,11 +83,10 @@ impl Fresh {
         }
     }
 
-    /// Runs SQL past the store, as an administrator or an accident would.
+    /// Runs SQL directly, bypassing the store. Returns the first column of the first row as text.
     pub(crate) async fn sql(&self, text: &str) -> String {
         use sqlx::{Column as _, Connection as _, Executor as _, Row as _};
         let text = sqlx::AssertSqlSafe(text.to_owned());
-        // Only the first column of the first row is of interest, as text.
         match self.engine {
             Engine::Sqlite => {
                 let mut connection = sqlx::SqliteConnection::connect(&self.dsn).await.unwrap();
@@ -109,7 +109,7 @@ impl Fresh {
         }
     }
 
-    /// What of a table adds up to, as text.
+    /// Returns the sum of an expression over a table, as text.
     pub(crate) async fn sum(&self, summand: &str, table: &str) -> String {
         let integer = match self.engine {
             Engine::MariaDb => "SIGNED",
@@ -136,12 +136,12 @@ impl Fresh {
             .replace(&format!(":{}/", self.port()), &format!(":{port}/"))
     }
 
-    /// A node's view of the database, not prepared.
+    /// Opens the database as a node, without preparing it.
     pub(crate) fn raw_node(&self) -> (Store, Database) {
         node_with(CLUSTER, KEY, "d0", &self.dsn)
     }
 
-    /// A node's view of the database, migrated and with one fence over all slots.
+    /// Opens the database as a node, migrated and with one fence over all slots.
     pub(crate) async fn node(&self) -> Database {
         let (_, database) = self.raw_node();
         database.prepare().await.unwrap();
@@ -287,7 +287,7 @@ pub(crate) fn submission(
     }
 }
 
-/// Different in every call, so that no test depends on chance.
+/// Returns a message key that is unique, so that no test depends on chance.
 pub(crate) fn next_key() -> MessageKey {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -300,13 +300,13 @@ pub(crate) async fn append_one(database: &Database, batch: ConversationBatch) ->
     database.append(&[batch], NOW_NS).await.unwrap().remove(0)
 }
 
-/// The row of a pair's conversation as a home would load it.
+/// Loads the state of a pair's conversation, like a home.
 pub(crate) async fn state_of(database: &Database, pair: &Pair) -> ConversationState {
     let mut states = database.open_conversations(&[(pair.id, EPOCH)]).await.unwrap();
     states.remove(0).unwrap()
 }
 
-/// The places of what was stored; panics on anything else.
+/// Returns the positions of the stored entries. Panics on any other outcome.
 pub(crate) fn stored(outcome: &ConversationOutcome) -> Vec<Seq> {
     let ConversationOutcome::Done { verdicts, .. } = outcome else {
         panic!("not done: {outcome:?}");
@@ -320,7 +320,7 @@ pub(crate) fn stored(outcome: &ConversationOutcome) -> Vec<Seq> {
         .collect()
 }
 
-/// A connection past the store, for what another program or an unlucky moment would do.
+/// A direct connection that bypasses the store, to simulate other programs and races.
 pub(crate) enum Raw {
     Sqlite(sqlx::SqliteConnection),
     Postgres(sqlx::PgConnection),
@@ -351,10 +351,10 @@ impl Raw {
     }
 }
 
-/// Far more than any test takes: one that does not end says so instead of hanging.
+/// Far longer than any test takes. It makes a hanging test fail.
 const TEST_LIMIT: std::time::Duration = std::time::Duration::from_secs(1_200);
 
-/// Runs a test, and fails it when it does not end.
+/// Runs a test, and fails it after [`TEST_LIMIT`].
 pub(crate) async fn within_limit(test: impl Future<Output = ()>) {
     assert!(
         tokio::time::timeout(TEST_LIMIT, test).await.is_ok(),
@@ -362,7 +362,7 @@ pub(crate) async fn within_limit(test: impl Future<Output = ()>) {
     );
 }
 
-/// Looks again and again until it is so. A test that waits for something that never comes fails here.
+/// Polls a condition until it holds. Panics after the stall limit.
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
     let deadline = std::time::Instant::now() + tim_test_support::STALL_LIMIT;
     while !is_so().await {

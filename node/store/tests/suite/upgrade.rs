@@ -1,7 +1,7 @@
-//! Databases that nodes of older versions have left are taken over with all that is in them.
+//! Upgrades databases that older versions have written, without losing any row.
 //!
-//! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, written down when that schema was new, and what the steps to it
-//! said then.
+//! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, recorded when that schema was new, and a checksum of
+//! its migration steps.
 
 mod account_keys;
 mod federation;
@@ -32,27 +32,27 @@ use crate::support::{
     EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, account, append_one, on_every_engine, state_of, stored,
 };
 
-on_every_engine!(every_older_database_is_taken_over);
+on_every_engine!(every_older_schema_is_upgraded);
 
 const HOW_TO_FILL: &str =
     "run `cargo test -p tim-store --test suite -- --ignored fill_a_database` and commit what it writes";
 
-/// The first schema that knows events for others outside.
+/// The first schema with the outbox.
 const SCHEMA_OF_EVENTS: usize = 2;
 
-/// The first schema that knows deletions and trimmed conversations.
+/// The first schema with account deletion and retention.
 const SCHEMA_OF_DELETIONS: usize = 3;
 
-/// The first schema that knows replication between data centres.
+/// The first schema with replication between data centres.
 const SCHEMA_OF_REPLICATION: usize = 5;
 
-/// The first schema that knows annotations and member states.
+/// The first schema with annotations and member states.
 const SCHEMA_OF_MESSENGER: usize = 6;
 
-/// The first schema that knows end-to-end encryption and push.
+/// The first schema with end-to-end encryption and push.
 const SCHEMA_OF_PRIVACY: usize = 7;
 
-/// The first schema that knows federation.
+/// The first schema with federation.
 const SCHEMA_OF_FEDERATION: usize = 8;
 
 fn folder(name: &str) -> PathBuf {
@@ -63,7 +63,7 @@ fn filled(schema: usize) -> PathBuf {
     folder("tests/suite/upgrade").join(format!("{schema:04}.sql"))
 }
 
-/// The names of all steps, in their order.
+/// Returns the names of all migration steps, in order.
 fn steps() -> Vec<String> {
     let files = fs::read_dir(folder("src/migration/steps")).unwrap();
     let name = |file: io::Result<fs::DirEntry>| file.unwrap().file_name().into_string().unwrap();
@@ -83,7 +83,7 @@ fn text_of(step: &str, engine: Engine) -> String {
     fs::read_to_string(folder("src/migration/steps").join(format!("{step}.{engine}.sql"))).unwrap()
 }
 
-/// A line that changes with every text of these steps.
+/// Returns a line with the checksum of these steps' SQL.
 fn mark_of(steps: &[String]) -> String {
     let mut all = String::new();
     for step in steps {
@@ -99,7 +99,7 @@ fn mark_of(steps: &[String]) -> String {
     mark
 }
 
-/// Leaves a database as a node of an older version would; how many rows are in it.
+/// Fills a database as a node of an older version would. Returns the number of rows.
 async fn leave_filled(fresh: &Fresh, steps: &[String]) -> usize {
     let path = filled(steps.len());
     let text = fs::read_to_string(&path)
@@ -138,7 +138,7 @@ async fn leave_filled(fresh: &Fresh, steps: &[String]) -> usize {
     rows.lines().count()
 }
 
-async fn every_older_database_is_taken_over(engine: Engine) {
+async fn every_older_schema_is_upgraded(engine: Engine) {
     let steps = steps();
     for schema in 1..=steps.len() {
         let fresh = Fresh::new(engine).await;
@@ -167,7 +167,7 @@ async fn every_older_database_is_taken_over(engine: Engine) {
     }
 }
 
-/// Every table that may hold rows, the record of the migrations aside.
+/// Every table that may hold rows, except `tim_migration`.
 const TABLES: [&str; 35] = [
     "binding",
     "bootstrap",
@@ -245,7 +245,7 @@ fn listed() -> ListedConversation {
     }
 }
 
-/// Something of everything that a database of a schema holds.
+/// Stores some of every kind of row that a schema has.
 async fn fill(database: &Database, schema: usize) {
     for name in ["alice", "bob", "mallory"] {
         let created = database.create_account(EPOCH, &person(name)).await.unwrap();
@@ -316,7 +316,7 @@ async fn trim_and_delete(database: &Database) {
     database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
 }
 
-/// What [`fill`] has left is found, and goes on where it was.
+/// Checks that the rows of [`fill`] can be read and extended.
 async fn is_as_filled(database: &Database, schema: usize) {
     let found = database.find_account(EPOCH, &account("alice")).await.unwrap();
     assert_eq!(found, Some(person("alice")));
@@ -362,7 +362,7 @@ async fn is_as_filled(database: &Database, schema: usize) {
     assert_eq!((deletions, left), expected);
 }
 
-/// The texts of a conversation, oldest first.
+/// Returns the texts of a conversation, oldest first.
 async fn texts(database: &Database, conversation: ConversationId) -> Vec<String> {
     let query = EntriesAfter {
         conversation,
@@ -376,7 +376,7 @@ async fn texts(database: &Database, conversation: ConversationId) -> Vec<String>
     entries.iter().map(text).collect()
 }
 
-/// Those that are there stay: they are what a node has left when the schema was new.
+/// Writes only missing fixtures. An existing one records what a node wrote when its schema was new.
 #[tokio::test]
 #[ignore = "writes files of the sources, once for every new schema"]
 async fn fill_a_database_of_each_new_schema() {

@@ -1,4 +1,4 @@
-//! One database as a federated cluster, with the least of a service and a shipper.
+//! One database as a federated cluster, with a minimal service and shipper.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What goes: messages that are too old, and an account that is deleted.
+//! Retention and account deletion.
 
 use super::rooms::Room;
 use crate::support::{EPOCH, NOW_NS, Pair};
@@ -7,7 +7,7 @@ use tim_core::id::Seq;
 use tim_core::placement;
 use tim_store::{Database, DeletedId, Deletion, Detached, Keep, Removal, Retention};
 
-/// One page of a walk, in which something goes, and what a device that is behind asks.
+/// Runs one page of retention that deletes entries, and the query of a device whose cursor is behind them.
 pub(crate) async fn old_messages(database: &Database) {
     let keep = Keep {
         age_ns: Some(i64::MAX),
@@ -29,7 +29,7 @@ pub(crate) async fn old_messages(database: &Database) {
     database.trimmed_up_to(EPOCH, &pair.id).await.unwrap();
 }
 
-/// All steps, in a chat and in a room.
+/// Runs all steps of a deletion, in a direct conversation and in a room.
 pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
     let account = &pair.one;
     let deletion = Deletion {

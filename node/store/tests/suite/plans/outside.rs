@@ -1,4 +1,4 @@
-//! What others outside are owed, and what is looked through from time to time.
+//! The outbox, and the periodic scans.
 
 use crate::support::{EPOCH, Fresh, NOW_NS, Pair, Raw};
 use tim_core::placement::SLOT_COUNT;
@@ -6,7 +6,7 @@ use tim_store::{Block, BlockQuery, Database, Recipient};
 
 const RECIPIENTS: [Recipient; 2] = [Recipient::Webhook, Recipient::LoginStates];
 
-/// Everybody has come.
+/// Reports every account as online, and blocks one of each pair.
 pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     for pair in pairs {
         let accounts = [&pair.one, &pair.other].map(|account| (account.clone(), EPOCH));
@@ -20,7 +20,7 @@ pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     }
 }
 
-/// Some are handed over, some go, and it is looked for who has been forgotten.
+/// Reports an account as offline, delivers some events, and lists the online markers.
 pub(crate) async fn hand_over(database: &Database, pair: &Pair) {
     let accounts = [(pair.one.clone(), EPOCH)];
     let put = database.put_presence_events(&accounts, false, &RECIPIENTS, NOW_NS + 1);
@@ -36,7 +36,7 @@ pub(crate) async fn hand_over(database: &Database, pair: &Pair) {
     assert_eq!((held.len(), more.len()), (20, 20));
 }
 
-/// What has expired, and who is blocked.
+/// Sweeps expired rows and lists the blocks.
 pub(crate) async fn look_through(database: &Database) {
     database.sweep_expired(1).await.unwrap();
     let query = BlockQuery {
@@ -47,7 +47,7 @@ pub(crate) async fn look_through(database: &Database) {
     assert!(!database.list_blocks(query).await.unwrap().0.is_empty());
 }
 
-/// The same while a part of the slots is elsewhere; nothing else can be asked behind this.
+/// Reads the outbox while the database serves only half of the slots. Call it last, because it shrinks the fence.
 pub(crate) async fn hand_over_a_half(fresh: &Fresh, database: &Database) {
     let half = SLOT_COUNT / 2;
     let mut raw = Raw::open(fresh).await;

@@ -1,4 +1,4 @@
-//! Rooms of many members, and what happens in them.
+//! Rooms with many members.
 
 use crate::support::{EPOCH, NOW_NS, account, append_one, next_key};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use tim_store::{CursorAdvance, Database, HistoryQuery, PositionQuery, StandingQu
 const ROOMS: usize = 30;
 const MEMBERS: usize = 60;
 
-/// A room, and how often it has changed.
+/// A room and its version.
 pub(crate) struct Room {
     pub(crate) id: RoomId,
     pub(crate) conversation: ConversationId,
@@ -54,7 +54,7 @@ impl Room {
         }
     }
 
-    /// All in one group commit; the place of the last.
+    /// Stores the submissions in one group commit, and returns the position of the last.
     async fn run(&mut self, database: &Database, submissions: Vec<Submission>) -> Seq {
         let batch = ConversationBatch {
             conversation: self.conversation,
@@ -79,7 +79,7 @@ impl Room {
     }
 }
 
-/// Rooms with members, some of whom have confirmed something.
+/// Creates rooms with members, some of whom have cursors.
 pub(crate) async fn fill(database: &Database) -> Vec<Room> {
     let mut rooms = Vec::new();
     for number in 0..ROOMS {
@@ -103,7 +103,7 @@ pub(crate) async fn fill(database: &Database) -> Vec<Room> {
     rooms
 }
 
-/// What members do, and what nodes ask to deliver it.
+/// Runs the operations of members, and the reads that deliver them.
 pub(crate) async fn talk(database: &Database, room: &mut Room) {
     let said = room.submission(2, 2, RoomOperation::Message);
     let said = room.run(database, vec![said]).await;

@@ -17,7 +17,7 @@ on_every_engine!(
     backfill_pauses_during_a_move_and_resumes_on_both_sides,
 );
 
-/// What a newer version could add: the statement, how to revert it, and how the error names it.
+/// Additions that a newer version could make: the statement, how to revert it, and how the error names it.
 const ADDITIONS: [(&str, &str, &str); 4] = [
     (
         "CREATE TABLE tim_reaction (slot INT NOT NULL, version BIGINT NOT NULL)",

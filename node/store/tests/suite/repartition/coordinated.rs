@@ -1,4 +1,4 @@
-//! The pure coordinator at real databases, replaced at every step.
+//! Runs the pure coordinator against real databases, and replaces it after every step.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use crate::support::{Engine, Pair, database_name, whole};
 use super::fixture::*;
 use crate::support::on_every_engine;
 
-on_every_engine!(a_coordinator_that_is_replaced_again_and_again_gets_there);
+on_every_engine!(move_completes_despite_repeated_coordinator_changes);
 
-/// The control group's state, and the coordinators that come and go.
+/// The control group's state, which outlives each coordinator.
 pub(super) struct Coordination {
     pub(super) store: Store,
     pub(super) state: ControlState,
@@ -109,7 +109,8 @@ impl Coordination {
         self.progress().phase.clone()
     }
 
-    /// Leads for so many steps, and then is gone. True when the repartition is over or waits in its rollback window.
+    /// Runs a coordinator for this many steps, and then drops it. Returns whether the repartition has ended or waits in
+    /// its rollback window.
     pub(super) async fn lead(&mut self, steps: usize) -> bool {
         self.term += 1;
         let term = Term(self.term);
@@ -163,7 +164,7 @@ impl Coordination {
                         );
                         done += 1;
                         if done == steps {
-                            // Dead before the answer is told to anybody.
+                            // The coordinator dies before it processes the result.
                             return false;
                         }
                         waiting.push_back(Event::StepDone { step, result });
@@ -174,7 +175,7 @@ impl Coordination {
     }
 }
 
-async fn a_coordinator_that_is_replaced_again_and_again_gets_there(engine: Engine) {
+async fn move_completes_despite_repeated_coordinator_changes(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let filled = pairs(12);
@@ -195,7 +196,7 @@ async fn a_coordinator_that_is_replaced_again_and_again_gets_there(engine: Engin
     }
     let mut coordination = Coordination::new(&store);
     coordination.start(Kind::Split, "d1", 0);
-    // Each one gets a step further than the one before, so every step is the last of some coordinator.
+    // Each coordinator runs one step more than the last, so every step is the final one of some coordinator.
     let mut steps = 1;
     while !coordination.lead(steps).await {
         steps += 1;

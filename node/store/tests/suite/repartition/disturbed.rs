@@ -1,4 +1,4 @@
-//! Moves that are cancelled, repeated, left alone or raced.
+//! Moves that are cancelled, repeated, abandoned or raced.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +15,15 @@ use crate::support::on_every_engine;
 
 on_every_engine!(
     a_cancelled_move_leaves_the_source_as_it_was,
-    a_difference_is_found,
-    noted_rows_are_left_out_of_a_comparison,
-    a_note_goes_only_with_the_version_that_was_copied,
-    a_raise_waits_for_what_is_under_way,
+    verification_finds_a_difference,
+    verification_skips_rows_with_change_records,
+    change_record_is_removed_only_for_the_copied_version,
+    raising_a_fence_waits_for_running_transactions,
     a_stale_copy_does_not_overwrite,
-    a_dead_coordinator_stops_nobody,
-    a_target_that_holds_something_is_refused,
-    a_preparation_that_came_too_late_stops_no_later_move,
-    a_new_coordinator_goes_on_where_the_old_one_ended,
+    any_node_aborts_the_cutover_of_a_dead_coordinator,
+    non_empty_target_is_refused,
+    delayed_preparation_does_not_block_a_later_move,
+    new_coordinator_resumes_the_copy,
     large_rows_are_copied_in_small_pieces,
 );
 
@@ -44,7 +44,7 @@ async fn a_cancelled_move_leaves_the_source_as_it_was(engine: Engine) {
         (fences.len(), &fences[0].state, fences[0].copying),
         (1, &FenceState::Open, false)
     );
-    // And it can be done again, under another name.
+    // The move can be repeated under another name.
     let again = Split {
         plan: Plan {
             operation: OperationId("split-2".to_owned()),
@@ -57,7 +57,7 @@ async fn a_cancelled_move_leaves_the_source_as_it_was(engine: Engine) {
     check_filled(&store, &pairs).await;
 }
 
-async fn a_difference_is_found(engine: Engine) {
+async fn verification_finds_a_difference(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     fill(&store, &pairs(10)).await;
@@ -67,7 +67,7 @@ async fn a_difference_is_found(engine: Engine) {
     assert!(!split.is_equal(&store).await);
 }
 
-async fn noted_rows_are_left_out_of_a_comparison(engine: Engine) {
+async fn verification_skips_rows_with_change_records(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let database = store.database(&database_name("d0")).unwrap();
@@ -81,15 +81,15 @@ async fn noted_rows_are_left_out_of_a_comparison(engine: Engine) {
     assert!(!split.is_equal(&store).await);
 }
 
-/// A row that is written again between the copying of its state and the removal of its note keeps the note.
-async fn a_note_goes_only_with_the_version_that_was_copied(engine: Engine) {
+/// If a row is written again between its copy and the removal of its change record, the record stays.
+async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let database = store.database(&database_name("d0")).unwrap();
     let pair = moving_pair();
     split.copied(&store).await;
     pair.befriend(&database).await;
-    // Whoever holds the fence keeps the step from removing notes, but not from copying.
+    // Holding the fence keeps the step from removing change records, but not from copying.
     let mut raw = Raw::open(&split.source).await;
     raw.run(match engine {
         Engine::Sqlite => "BEGIN IMMEDIATE",
@@ -118,10 +118,11 @@ async fn a_note_goes_only_with_the_version_that_was_copied(engine: Engine) {
     assert!(split.is_equal(&store).await);
 }
 
-/// A transaction that began under the old fence is waited for: otherwise it would commit without noting its writes.
-async fn a_raise_waits_for_what_is_under_way(engine: Engine) {
+/// Raising a fence waits for transactions that began under the old one. They would otherwise commit without change
+/// records.
+async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     if engine == Engine::Sqlite {
-        // There a writer has the whole file.
+        // On SQLite a writer locks the whole file.
         return;
     }
     let split = Split::new(engine, engine).await;
@@ -161,8 +162,8 @@ async fn a_raise_waits_for_what_is_under_way(engine: Engine) {
     })
     .await;
     if mark.is_finished() {
-        // Only right if the append has given up and begins anew: then it sees the mark. Else it commits behind this
-        // copy without a note, and the comparison below finds out.
+        // This is correct only if the append has timed out and is retried, so that it sees the mark. Otherwise it
+        // commits after this copy without a change record, which the comparison below detects.
         split.copy_all(&store).await;
     }
     raw.run("COMMIT").await;
@@ -183,7 +184,7 @@ async fn a_stale_copy_does_not_overwrite(engine: Engine) {
     let pair = moving_pair();
     pair.befriend(&database).await;
     split.copied(&store).await;
-    // The target has a newer row than a copy that begins again from the start.
+    // A copy that restarts from the beginning meets a newer row in the target.
     split
         .target
         .sql("UPDATE tim_conversation SET version = 50, head = 9")
@@ -193,7 +194,7 @@ async fn a_stale_copy_does_not_overwrite(engine: Engine) {
     assert_eq!(split.target.sum("head", "tim_conversation").await, "9");
 }
 
-async fn a_dead_coordinator_stops_nobody(engine: Engine) {
+async fn any_node_aborts_the_cutover_of_a_dead_coordinator(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let database = store.database(&database_name("d0")).unwrap();
@@ -211,7 +212,7 @@ async fn a_dead_coordinator_stops_nobody(engine: Engine) {
     let outcomes = database.append(&batches, NOW_NS).await.unwrap();
     assert_eq!(outcomes[0], ConversationOutcome::Fenced(FenceRefusal::Closing));
     assert!(matches!(outcomes[1], ConversationOutcome::Done { .. }));
-    // Reading goes on.
+    // Reads still work.
     assert!(database.open_conversations(&[(moving.id, EPOCH)]).await.unwrap()[0].is_ok());
     let used = (0..)
         .map(|number| format!("used-token-{number}"))
@@ -227,7 +228,7 @@ async fn a_dead_coordinator_stops_nobody(engine: Engine) {
     assert_eq!(database.closing(slot).await.unwrap(), None);
     let outcomes = database.append(&batches[..1], NOW_NS).await.unwrap();
     assert!(matches!(outcomes[0], ConversationOutcome::Done { .. }));
-    // The coordinator wakes: its move is refused, and what was written meanwhile is still noted.
+    // The coordinator resumes. Its move is refused, and the writes since then still have change records.
     assert_eq!(
         split.step(&store, Step::Move { attempt: 1 }).await,
         Done::Moved(false)
@@ -239,7 +240,7 @@ async fn a_dead_coordinator_stops_nobody(engine: Engine) {
     assert!(split.is_equal(&store).await);
 }
 
-async fn a_target_that_holds_something_is_refused(engine: Engine) {
+async fn non_empty_target_is_refused(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let target = store.database(&database_name("d1")).unwrap();
@@ -270,8 +271,8 @@ async fn a_target_that_holds_something_is_refused(engine: Engine) {
     );
 }
 
-/// Found by the simulator: the step left a stopped process when its move had been cancelled and cleaned already.
-async fn a_preparation_that_came_too_late_stops_no_later_move(engine: Engine) {
+/// A stopped process sends its `PrepareTarget` after the move has been cancelled and cleaned up.
+async fn delayed_preparation_does_not_block_a_later_move(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);
@@ -285,7 +286,7 @@ async fn a_preparation_that_came_too_late_stops_no_later_move(engine: Engine) {
     assert!(copied.is_err(), "{copied:?}");
 }
 
-async fn a_new_coordinator_goes_on_where_the_old_one_ended(engine: Engine) {
+async fn new_coordinator_resumes_the_copy(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let pairs = pairs(30);
@@ -295,7 +296,7 @@ async fn a_new_coordinator_goes_on_where_the_old_one_ended(engine: Engine) {
     let mut copied = BTreeMap::new();
     let mut term = 1;
     loop {
-        // Another node coordinates every piece.
+        // A different node coordinates each piece.
         term += 1;
         let store = split.node().await;
         store

@@ -272,7 +272,7 @@ async fn copy_pauses_at_a_full_or_unreachable_server(engine: Engine) {
     let free_space = format!("DROP TRIGGER disk_full{table}");
     Raw::open(&split.target).await.run(&free_space).await;
 
-    // A listener of our own that closes every connection.
+    // A local listener that closes every connection.
     let closing = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     proxy.switch_to(closing.local_addr().unwrap().port());
     let closing = tokio::spawn(async move { while closing.accept().await.is_ok() {} });

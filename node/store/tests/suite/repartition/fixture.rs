@@ -1,4 +1,4 @@
-//! Two databases, people who write, and what must hold afterwards.
+//! Two databases, concurrent writers, and the checks after a move.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -81,7 +81,7 @@ impl Split {
         }
     }
 
-    /// A node that knows both databases.
+    /// Returns a node's store with both databases.
     pub(crate) async fn node(&self) -> Store {
         let (store, source) = node_with(
             crate::support::CLUSTER,
@@ -101,7 +101,7 @@ impl Split {
         store.run_step(&self.plan, Term(1), &step).await.unwrap()
     }
 
-    /// How many rows each piece of the copy has.
+    /// Copies the range, and returns the number of rows in each piece.
     pub(super) async fn copied_pieces(&self, store: &Store) -> Vec<u64> {
         let mut pieces = Vec::new();
         loop {
@@ -130,7 +130,7 @@ impl Split {
         ) {}
     }
 
-    /// From preparing to a copy that is equal as long as nobody writes.
+    /// Runs the steps from preparing the target to a copy that is complete while no writes arrive.
     pub(crate) async fn copied(&self, store: &Store) {
         assert_eq!(self.step(store, Step::PrepareTarget).await, Done::Ok);
         assert_eq!(self.step(store, Step::MarkSource).await, Done::Ok);
@@ -148,7 +148,7 @@ impl Split {
         );
     }
 
-    /// The cut-over and everything behind it.
+    /// Runs the cutover and all later steps.
     pub(crate) async fn finish(&self, store: &Store) {
         self.decide(store).await;
         assert_eq!(self.step(store, Step::OpenTarget).await, Done::Ok);
@@ -226,7 +226,7 @@ fn split_map() -> PartitionMap {
         .unwrap()
 }
 
-/// Returns the database and epoch of an id.
+/// Returns the database and epoch of an ID.
 fn place(store: &Store, map: &PartitionMap, id: &[u8]) -> (Database, Epoch) {
     let range = map.range_of_id(id);
     (store.database(&range.database).unwrap(), range.epoch)
@@ -238,7 +238,7 @@ pub(crate) fn pairs(count: usize) -> Vec<Pair> {
         .collect()
 }
 
-/// Accounts, tokens, lists, cursors and messages, for every table to have rows on both sides of the cut.
+/// Stores accounts, tokens, lists, cursors and messages, so that every table has rows in both halves.
 pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
     let database = store.database(&database_name("d0")).unwrap();
     for (number, pair) in pairs.iter().enumerate() {
@@ -360,7 +360,7 @@ pub(super) async fn check_filled_in(store: &Store, map: &PartitionMap, pairs: &[
     }
 }
 
-/// One sender per pair; follows the fences as a node does, and knows what was acknowledged.
+/// Sends a pair's messages until `done`, following the fences like a node. Returns the acknowledged numbers.
 pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicBool>) -> Vec<u32> {
     let mut acknowledged = Vec::new();
     let mut map = whole("d0");
@@ -396,13 +396,13 @@ pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicB
                 tokio::task::yield_now().await;
                 waiting = Some(submission);
             }
-            ConversationOutcome::Conflict { .. } => panic!("nobody else writes to this conversation"),
+            ConversationOutcome::Conflict { .. } => panic!("the conversation has only one writer"),
         }
     }
     acknowledged
 }
 
-/// What was acknowledged is there, at the new place, in the order sent, once.
+/// Checks that each acknowledged message is stored once, in order, in the database that holds it after the move.
 pub(super) async fn check_written(store: &Store, pair: &Pair, acknowledged: &[u32]) {
     check_written_in(store, &split_map(), pair, acknowledged).await;
 }
@@ -439,7 +439,7 @@ pub(super) async fn check_written_in(store: &Store, map: &PartitionMap, pair: &P
 }
 
 pub(super) async fn waiters(fresh: &Fresh, query: &str, expected: &str) -> bool {
-    // MariaDB shows what it showed before when it is asked again within 100 ms.
+    // MariaDB returns a cached result if it is queried again within 100 ms.
     tokio::time::sleep(Duration::from_millis(130)).await;
     fresh.sql(query).await == expected
 }

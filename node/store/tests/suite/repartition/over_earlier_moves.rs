@@ -1,4 +1,4 @@
-//! Moves to databases that still know of earlier moves of the same slots.
+//! Moves to databases that still have fences of earlier moves of the same slots.
 
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::SLOT_COUNT;
@@ -9,12 +9,12 @@ use super::fixture::*;
 use crate::support::{EPOCH, Engine, database_name, on_every_engine};
 
 on_every_engine!(
-    a_preparation_that_came_too_late_stops_no_other_range,
-    a_part_of_what_moved_comes_back,
+    delayed_preparation_does_not_block_an_overlapping_range,
+    part_of_a_moved_range_moves_back,
 );
 
-/// Slots that went away come back in another division than they left.
-async fn a_part_of_what_moved_comes_back(engine: Engine) {
+/// Slots move back with other range boundaries than they left with.
+async fn part_of_a_moved_range_moves_back(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let pairs = pairs(30);
@@ -61,8 +61,8 @@ async fn a_part_of_what_moved_comes_back(engine: Engine) {
     );
 }
 
-/// An `incoming` of a move that is over lies across the range of a later one.
-async fn a_preparation_that_came_too_late_stops_no_other_range(engine: Engine) {
+/// An `incoming` fence of an ended move overlaps the range of a later one.
+async fn delayed_preparation_does_not_block_an_overlapping_range(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);

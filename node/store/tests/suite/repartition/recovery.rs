@@ -144,7 +144,7 @@ async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
     assert_eq!(store.reconcile(ahead, whole("d0")).await.unwrap().map, newer);
 }
 
-/// Replaces the control state by what the fences alone yield.
+/// Replaces the control state with one that is rebuilt from the fences alone.
 async fn lose_state(coordination: &mut Coordination) {
     let store = &coordination.store;
     let map = map_of_fences(store).await;

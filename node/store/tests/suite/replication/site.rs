@@ -1,4 +1,4 @@
-//! One database as a data centre, with the least of a gateway.
+//! One database as a data centre, with a minimal gateway.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
