@@ -226,7 +226,7 @@ impl Writer {
 
     /// Kills the process, and returns the acknowledgements that it had already printed.
     fn kill(mut self) -> Vec<(u32, Seq)> {
-        self.signal("KILL");
+        self.process.kill().unwrap();
         let mut said = Vec::new();
         while let Some(told) = self.next() {
             said.push(told);

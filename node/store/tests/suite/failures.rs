@@ -266,6 +266,7 @@ async fn full_disk_process() {
 }
 
 #[test]
+#[ignore = "needs unshare and user namespaces"]
 fn writes_fail_on_a_full_disk_and_recover() {
     let folder = tempfile::tempdir().unwrap();
     let script = r#"mount -t tmpfs -o size=4m tmpfs "$1" && shift && exec "$@""#;

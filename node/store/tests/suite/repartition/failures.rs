@@ -324,6 +324,7 @@ async fn small_volume_process() {
 }
 
 #[test]
+#[ignore = "needs unshare and user namespaces"]
 fn copy_pauses_at_a_full_sqlite_target() {
     let volume = tempfile::tempdir().unwrap();
     let script = r#"mount -t tmpfs -o size=8m tmpfs "$1" && shift && exec "$@""#;
