@@ -4,7 +4,7 @@
 //! `base2histogram`. That crate computes the bounds of all sixteen precisions it knows at first use: 27 MB in each node, for
 //! numbers that nobody reads. This crate stands in for it (`[patch.crates-io]` in the workspace's `Cargo.toml`) with the same
 //! names and signatures, as far as openraft as we build it calls them, and nothing else. Written for this purpose, not
-//! derived from the original; the reasons and when it goes are in `docs/adr/2026-11-21-a-small-histogram-for-openraft.md`.
+//! derived from the original; the reasons and when it goes are in `docs/design/build-and-test.md`.
 
 mod chart;
 
