@@ -4,13 +4,13 @@ use crc::{CRC_8_SMBUS, CRC_64_XZ, Crc};
 
 use crate::base58;
 
-/// The salt of every server that was not configured otherwise.
+/// The default salt, which is also upstream tim's.
 pub const DEFAULT_SALT: &[u8] = b"#@*=+-<>?:|$&()%$#{]aQkLIPM79643028U'TRKF_}";
 
-/// The longest text that can be an id of anything, in bytes.
+/// Maximum length of any ID, in bytes.
 pub const NODE_LENGTH_MAX: usize = 64;
 
-/// Bytes that end an id in frames of big data (section 15).
+/// The bytes that terminate an ID in big-data frames (section 15).
 const BIG_DATA_SEPARATORS: [u8; 2] = [b'|', 0x83];
 
 const DEFAULT_MASK_SEED: [u8; 8] = [0x10, 0, 0, 0, 0, 0, 0, 0];
@@ -24,13 +24,13 @@ const ROOM_SUFFIX_LENGTH: usize = 8;
 const CRC_64: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
 const CRC_8: Crc<u8> = Crc::<u8>::new(&CRC_8_SMBUS);
 
-/// How this cluster makes ids: which salt is hashed with a name, and which seed the check byte depends on.
-/// Ids of one cluster are not valid in a cluster with another seed.
+/// How a cluster derives IDs: the salt that is hashed with a name, and the seed of the check byte. IDs of one cluster
+/// are not valid in a cluster with another seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdScheme {
     salt: Vec<u8>,
     check_seed: [u8; 8],
-    /// Accounts have ids from elsewhere: their names.
+    /// Account IDs are the login names themselves.
     free_form: bool,
     /// The cluster is part of a network.
     has_addresses: bool,
@@ -52,19 +52,19 @@ impl IdScheme {
         }
     }
 
-    /// The default salt and a numeric seed, as `seed` of 2.0 servers.
+    /// Creates a scheme with the default salt and a numeric seed, like `seed` of tim 2.0 servers.
     #[must_use]
     pub fn with_seed(seed: i64) -> Self {
         Self::new(DEFAULT_SALT, seed.to_be_bytes())
     }
 
-    /// The default salt and a text seed, as `maskseed` of 2.1 servers.
+    /// Creates a scheme with the default salt and a text seed, like `maskseed` of tim 2.1 servers.
     #[must_use]
     pub fn with_mask_seed(text: &str) -> Self {
         Self::new(DEFAULT_SALT, fnv1a_64(text.as_bytes()).to_be_bytes())
     }
 
-    /// The same seed with another salt.
+    /// Replaces the salt.
     #[must_use]
     pub fn with_salt(self, salt: &[u8]) -> Self {
         Self {
@@ -73,7 +73,7 @@ impl IdScheme {
         }
     }
 
-    /// The same, but accounts are called by their names.
+    /// Uses login names as account IDs.
     #[must_use]
     pub fn with_names_as_ids(self) -> Self {
         Self {
@@ -91,7 +91,7 @@ impl IdScheme {
         }
     }
 
-    /// Returns whether IDs are checksums of names, so that several names can have the same.
+    /// Returns whether IDs are checksums of names, so that several names can collide.
     #[must_use]
     pub fn derives_ids(&self) -> bool {
         !self.free_form
@@ -122,15 +122,16 @@ impl IdScheme {
             })
     }
 
-    /// What the ids of accounts depend on: two schemes with the same rule make the same ones. It holds the salt.
+    /// Returns the parameters that account IDs depend on. Two schemes with the same rule derive the same IDs. It
+    /// includes the salt.
     #[must_use]
     pub fn rule(&self) -> Vec<u8> {
         let salt = if self.free_form { &[] } else { &self.salt[..] };
         [&[u8::from(self.free_form)], &self.check_seed[..], salt].concat()
     }
 
-    /// The id of an account: always the same for a name in a domain. A name that is the id itself may be none that
-    /// [`IdScheme::is_valid`] takes.
+    /// Returns the account ID for a name in a domain, deterministically. If names are used as IDs, the result may fail
+    /// [`IdScheme::is_valid`].
     #[must_use]
     pub fn account_id(&self, name: &str, domain: &str) -> String {
         if self.free_form {
@@ -139,13 +140,13 @@ impl IdScheme {
         self.id_of(name.as_bytes(), domain)
     }
 
-    /// The id of a new room, from random bytes and its founder's domain.
+    /// Returns the ID of a new room, from random bytes and its founder's domain.
     #[must_use]
     pub fn room_id(&self, random: [u8; 8], domain: &str) -> String {
         self.id_of(&random, domain)
     }
 
-    /// The id of a new virtual room, from random bytes.
+    /// Returns the ID of a new virtual room, from random bytes.
     #[must_use]
     pub fn virtual_room_id(&self, random: [u8; 8]) -> String {
         self.id_of(&random, "")
@@ -159,8 +160,8 @@ impl IdScheme {
         base58::encode(self.checked(digest.finalize()))
     }
 
-    /// Whether a text is a well-formed id of this scheme. Says nothing about whether it exists.
-    /// Addresses and their rooms are not, so no local account or room can take such an ID.
+    /// Returns whether a text is a well-formed ID of this scheme, whether or not it exists. Addresses and their rooms
+    /// are not, so no local account or room can take such an ID.
     #[must_use]
     pub fn is_valid(&self, id: &str) -> bool {
         if self.is_address(id) || self.is_network_room(id) {
@@ -173,14 +174,14 @@ impl IdScheme {
         id.len() <= NODE_LENGTH_MAX && base58::decode(id).is_some_and(|number| self.checked(number) == number)
     }
 
-    /// The number behind a derived id; nothing for a text that is none.
+    /// Returns the number that a derived ID encodes, or `None` if the text is not one.
     #[must_use]
     pub fn number_of(&self, id: &str) -> Option<u64> {
         let number = base58::decode(id).filter(|_| id.len() <= NODE_LENGTH_MAX)?;
         (self.checked(number) == number).then_some(number)
     }
 
-    /// The number with its lowest byte replaced by the check byte of the seven others.
+    /// Replaces the number's lowest byte with the check byte of the other seven.
     pub(crate) fn checked(&self, number: u64) -> u64 {
         let mut bytes = number.to_be_bytes();
         let masked = mix(bytes, self.check_seed);
@@ -193,7 +194,7 @@ fn is_base32(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'2'..=b'7'))
 }
 
-/// The masking of the reference, with its odd index: byte 0 of the seed is used twice, byte 7 never.
+/// Upstream tim's masking, including its off-by-one: byte 0 of the seed is used twice, and byte 7 never.
 fn mix(bytes: [u8; 8], seed: [u8; 8]) -> [u8; 8] {
     std::array::from_fn(|index| bytes[index] ^ seed[index.saturating_sub(1)])
 }

@@ -2,10 +2,9 @@
 
 const ALPHABET: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
 
-/// Digits that 64 bits need at most.
+/// Maximum digits of a 64-bit number.
 const DIGITS_MAX: usize = 11;
 
-/// Writes a number.
 pub(crate) fn encode(mut number: u64) -> String {
     let mut digits = [0_u8; DIGITS_MAX];
     let mut begin = DIGITS_MAX;
@@ -17,8 +16,8 @@ pub(crate) fn encode(mut number: u64) -> String {
     digits[begin..].iter().copied().map(char::from).collect()
 }
 
-/// Reads a number; nothing for other characters, too many of them, or none. Stricter than the reference,
-/// which wraps around: with it, several texts name one number.
+/// Returns `None` for empty text, invalid characters or overflow. Upstream tim wraps around instead, so that several
+/// texts decode to one number.
 pub(crate) fn decode(text: &str) -> Option<u64> {
     if text.is_empty() || text.len() > DIGITS_MAX {
         return None;
@@ -36,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extremes_come_back() {
+    fn extreme_values_round_trip() {
         for number in [0, 1, 57, 58, u64::MAX] {
             assert_eq!(decode(&encode(number)), Some(number));
         }
@@ -44,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_text_is_refused() {
+    fn invalid_base58_is_refused() {
         for text in ["", "0", "O", "I", "l", "jpXCZedGfVR", "111111111111", "a|b", "é"] {
             assert_eq!(decode(text), None, "{text}");
         }

@@ -1,6 +1,6 @@
 //! The commands: the low seven bits of every frame's first byte (section 3).
 
-/// What a frame is about.
+/// The command of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Command {
@@ -10,11 +10,11 @@ pub enum Command {
     Ping = 13,
     /// Create an account (HTTP only).
     Register = 14,
-    /// Ask for a one-time login token (HTTP only).
+    /// Request a one-time login token (HTTP only).
     Token = 15,
     /// Log in on this socket.
     Auth = 16,
-    /// Ask for, or deliver, a batch of offline messages.
+    /// Request or deliver a batch of offline messages.
     OfflineMessages = 17,
     /// There are no (more) offline messages.
     OfflineEnd = 18,
@@ -49,7 +49,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Every command, ascending.
+    /// All commands, in ascending order.
     pub const ALL: [Self; 21] = [
         Self::Ack,
         Self::Ping,
@@ -74,19 +74,19 @@ impl Command {
         Self::BigBinaryStream,
     ];
 
-    /// The command of that number, if there is one.
+    /// Returns the command with this number, if there is one.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|command| command.number() == number)
     }
 
-    /// Its number, without the flag bit.
+    /// Returns its number, without the flag bit.
     #[must_use]
     pub const fn number(self) -> u8 {
         self as u8
     }
 
-    /// Its number as acks carry it (`TimAck.timType`).
+    /// Returns its number as acks carry it (`TimAck.timType`).
     #[must_use]
     pub const fn tim_type(self) -> i8 {
         // All commands are below 128, so this keeps the value.

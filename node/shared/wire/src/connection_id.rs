@@ -1,7 +1,7 @@
-//! How a connection is named to its client, and by backends that act in its name (sections 8.3 and 19).
+//! The ID by which a connection is known to its client and to backends that act on its behalf (sections 8.3 and 19).
 //!
-//! The answer to a login tells a text, `n2`: the connection's number in base 58. Backends of 2.1 decode it and send the
-//! number; the header of `/timMessage` of 2.0 has the number in decimal digits.
+//! The login response carries it in `n2`, in base 58. tim 2.1 backends decode that and send the number. The
+//! `/timMessage` header of tim 2.0 has the number in decimal.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,7 +18,7 @@ impl fmt::Display for ConnectionId {
     }
 }
 
-/// The text names no connection; it never will.
+/// The text is not a valid connection ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid connection ID: expected base58 or a 64-bit number")]
 pub struct NoConnectionId;
@@ -26,7 +26,8 @@ pub struct NoConnectionId;
 impl FromStr for ConnectionId {
     type Err = NoConnectionId;
 
-    /// Of either form: a number of 64 random bits has more digits than any text in base 58.
+    /// Accepts both forms. They cannot be confused, because 64 random bits have more decimal digits than any base 58 ID
+    /// has characters.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = base58::decode(text).or_else(|| text.parse().ok().map(i64::cast_unsigned));
         number.map(Self).ok_or(NoConnectionId)
@@ -48,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_name_none() {
+    fn invalid_connection_ids_are_refused() {
         for text in ["", "0O", "1.5", "+", "99999999999999999999", "fedcba9876543210"] {
             assert_eq!(text.parse::<ConnectionId>(), Err(NoConnectionId), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Why bytes from the network are not what they claim to be.
+//! Errors from decoding network input.
 
 use crate::ErrorCode;
 
@@ -8,23 +8,23 @@ pub enum DecodeError {
     /// The payload ends inside a value.
     #[error("thrift: ends at byte {position}, in the middle of a value")]
     Truncated {
-        /// Where the missing bytes should have begun.
+        /// The offset of the first missing byte.
         position: usize,
     },
     /// A length or an element count is larger than what is left of the payload.
     #[error("thrift: length {length} at byte {position} is more than the {remaining} bytes left")]
     Length {
-        /// What was announced.
+        /// The announced length or count.
         length: u64,
-        /// Where.
+        /// Its offset in the payload.
         position: usize,
-        /// What is there.
+        /// The number of bytes that remain.
         remaining: usize,
     },
     /// A number has more digits than its type can hold.
     #[error("thrift: number at byte {position} does not fit its type")]
     Varint {
-        /// Where it begins.
+        /// The number's offset in the payload.
         position: usize,
     },
     /// A type code the compact protocol does not have.
@@ -32,16 +32,16 @@ pub enum DecodeError {
     Kind {
         /// The code.
         code: u8,
-        /// Where.
+        /// Its offset in the payload.
         position: usize,
     },
     /// Text that is not UTF-8.
     #[error("thrift: text at byte {position} is not UTF-8")]
     Text {
-        /// Where the text begins.
+        /// The text's offset in the payload.
         position: usize,
     },
-    /// Structs, lists or maps inside each other deeper than [`crate::thrift::DEPTH_MAX`].
+    /// Structs, lists or maps are nested deeper than [`crate::thrift::DEPTH_MAX`].
     #[error("thrift: nested deeper than {limit}")]
     Depth {
         /// The limit.
@@ -56,19 +56,19 @@ pub enum DecodeError {
     /// Not JSON, or not an object.
     #[error("json: {reason}")]
     Json {
-        /// What the parser says; names a line and a column, no content.
+        /// The parser's message. It has a line and a column, but no content.
         reason: String,
     },
     /// A frame without a command byte, or a confirmation without its sync id.
     #[error("frame of {length} bytes is too short")]
     FrameTooShort {
-        /// Its length.
+        /// The frame's length.
         length: usize,
     },
 }
 
 impl DecodeError {
-    /// The code the reference answers with: 4113 for broken JSON, else 4104 (section 5).
+    /// Returns the code that upstream tim responds with: 4113 for malformed JSON, and 4104 otherwise (section 5).
     #[must_use]
     pub const fn wire_code(&self) -> ErrorCode {
         match self {

@@ -1,7 +1,6 @@
 //! The two encodings a payload can have.
 
-/// How a payload is written. From a client it is chosen per frame; towards a client it is fixed by the
-/// frame that logged in.
+/// The encoding of a payload. A client chooses it per frame. The server uses the encoding of the login frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Encoding {
     /// Apache Thrift compact protocol, a bare struct.
@@ -12,10 +11,10 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    /// Both, in the order of their index.
+    /// Both encodings, in the order of [`Self::index`].
     pub const ALL: [Self; 2] = [Self::Thrift, Self::Json];
 
-    /// A small number to index per-encoding caches with.
+    /// Returns an index for per-encoding caches.
     #[must_use]
     pub const fn index(self) -> usize {
         match self {

@@ -1,14 +1,14 @@
-//! The error codes that clients know by number, with the texts of the reference server (section 7).
+//! The numeric error codes of the client protocol, with upstream tim's texts (section 7).
 
 use crate::structs::TimError;
 
-/// Why an operation failed, as told in `TimAck.error`.
+/// Why an operation failed, as reported in `TimAck.error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(i32)]
 pub enum ErrorCode {
-    /// It exists already.
+    /// The object already exists.
     HasExist = 4101,
-    /// Wrong password when asking for a token.
+    /// Wrong password in a token request.
     NoPass = 4102,
     /// The operation came too late.
     ExpireOperation = 4103,
@@ -18,7 +18,7 @@ pub enum ErrorCode {
     PermissionDenied = 4105,
     /// No such account, or not a well-formed account id.
     Account = 4106,
-    /// The operation is not offered here.
+    /// The operation is not supported.
     Interface = 4107,
     /// The object was cancelled.
     Cancelled = 4108,
@@ -26,34 +26,34 @@ pub enum ErrorCode {
     NotExist = 4109,
     /// Blocked by the other side.
     Blocked = 4110,
-    /// Too many: sessions of one account, entries of a list.
+    /// A count limit is exceeded, such as the sessions of one account or the entries of a list.
     OverEntry = 4111,
     /// The password was not changed.
     ModifyPassword = 4112,
     /// The payload cannot be read.
     Format = 4113,
-    /// A big-data frame is not as long as it says, or names no target.
+    /// A big-data frame does not have its announced length, or names no target.
     BigData = 4114,
     /// Unknown, used or expired token.
     Token = 4115,
     /// Wrong number of pings.
     Ping = 4116,
-    /// It was done before.
+    /// The operation has already been done.
     Repeated = 4117,
     /// Anything without a code of its own.
     Undefined = 5101,
-    /// The operation is held up.
+    /// The operation is stalled.
     BlockHandle = 5102,
-    /// The database could not do it.
+    /// A database operation failed.
     Database = 5103,
-    /// The server is too busy.
+    /// The server is overloaded.
     Overload = 5104,
-    /// The client is too fast.
+    /// The client is rate limited.
     OverFrequency = 5105,
 }
 
 impl ErrorCode {
-    /// Every code, ascending.
+    /// All codes, in ascending order.
     pub const ALL: [Self; 22] = [
         Self::HasExist,
         Self::NoPass,
@@ -79,19 +79,19 @@ impl ErrorCode {
         Self::OverFrequency,
     ];
 
-    /// The code of that number, if it is one of ours.
+    /// Returns the code with this number, if there is one.
     #[must_use]
     pub fn from_number(number: i32) -> Option<Self> {
         Self::ALL.into_iter().find(|code| code.number() == number)
     }
 
-    /// Its number on the wire.
+    /// Returns its number on the wire.
     #[must_use]
     pub const fn number(self) -> i32 {
         self as i32
     }
 
-    /// The text the reference sends with it.
+    /// Returns the text that upstream tim sends with it.
     #[must_use]
     pub const fn info(self) -> &'static str {
         match self {
@@ -120,13 +120,13 @@ impl ErrorCode {
         }
     }
 
-    /// The error object with the reference's text.
+    /// Returns the error object with upstream tim's text.
     #[must_use]
     pub fn error(self) -> TimError {
         self.error_with(self.info())
     }
 
-    /// The error object with a text of our own, which begins with the `TIM-` code of the cause.
+    /// Returns the error object with a custom text, which should begin with the cause's `TIM-` code.
     #[must_use]
     pub fn error_with(self, info: impl Into<String>) -> TimError {
         TimError {

@@ -1,5 +1,5 @@
-//! The body of a call of the HTTP admin API of tim 2.0 (section 19.1): JSON, or a form whose fields have the same names and
-//! hold nested objects as JSON text. Fields that the call does not know are passed over, as by the reference.
+//! The body of a call to the HTTP admin API of tim 2.0 (section 19.1): JSON, or a form with the same field names that
+//! holds nested objects as JSON text. Unknown fields are ignored, as in upstream tim.
 
 use crate::{Encoding, TimMessage, TimRoomBean, TimUserBean, WireStruct, read_json};
 use bytes::Bytes;
@@ -8,21 +8,21 @@ use serde_json::{Map, Value};
 /// The content type of forms; everything else is JSON.
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// Why a call cannot be carried out as it stands; nothing has been changed, and the same bytes are refused again.
+/// Why a call is malformed. Nothing has been changed, and the same bytes fail again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnreadableCall {
-    /// The content type says that it is a form.
+    /// The body is declared as a form, but is not one.
     #[error("the body is not a form: {0}")]
     NotAForm(String),
-    /// The content type says something else, or nothing.
+    /// The body is not declared as a form, and is not valid JSON.
     #[error("the body is not JSON: {0}")]
     NotJson(String),
-    /// A field is missing, or holds what it must not.
+    /// A field is missing or invalid.
     #[error("{name}: {reason}")]
     Field {
-        /// Its name.
+        /// The field's name.
         name: String,
-        /// What is needed.
+        /// The requirement that it fails.
         reason: String,
     },
 }
@@ -34,13 +34,13 @@ impl UnreadableCall {
     }
 }
 
-/// The fields of a call, by their names in small letters: the reference's decoder takes any case, so what it reads must not be
-/// passed over here, least of all a password.
+/// The fields of a call, by lower-case name. Upstream tim's decoder ignores case, so a field that it would read, above
+/// all a password, must not be missed here.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct HttpCall(Map<String, Value>);
 
 impl HttpCall {
-    /// Reads a body of that content type; everything that is no form is JSON.
+    /// Parses a body as a form or, for any other content type, as JSON.
     pub fn read(body: &[u8], content_type: &str) -> Result<Self, UnreadableCall> {
         if body.is_empty() {
             return Ok(Self::default());
@@ -51,7 +51,7 @@ impl HttpCall {
         }
         match read_json(body) {
             Ok(Value::Object(members)) => Ok(Self::of(members)),
-            // Lists of accounts come bare where nobody reads them.
+            // Some callers send a bare list of accounts to routes that ignore it.
             Ok(_) => Ok(Self::default()),
             Err(error) => Err(UnreadableCall::NotJson(error.to_string())),
         }
@@ -69,10 +69,10 @@ impl HttpCall {
         Self(fields.map(|(name, value)| (name.to_lowercase(), value)).collect())
     }
 
-    /// The same with the fields of the address' query, behind those of the body.
+    /// Adds the fields of the URL's query. Those of the body take precedence.
     ///
     /// # Errors
-    /// [`UnreadableCall::NotAForm`] where the query is none.
+    /// [`UnreadableCall::NotAForm`] if the query is malformed.
     pub fn with_query(mut self, query: &str) -> Result<Self, UnreadableCall> {
         for (name, value) in Self::read_form(query.as_bytes())?.0 {
             self.0.entry(name).or_insert(value);
@@ -84,7 +84,7 @@ impl HttpCall {
         self.0.get(&field.to_lowercase())
     }
 
-    /// A text that may be missing; `null` is as good as absent.
+    /// Returns an optional text field. `null` counts as absent.
     pub fn optional_text(&self, field: &str) -> Result<Option<String>, UnreadableCall> {
         match self.get(field) {
             None | Some(Value::Null) => Ok(None),
@@ -93,13 +93,13 @@ impl HttpCall {
         }
     }
 
-    /// A text that is needed.
+    /// Returns a required, non-empty text field.
     pub fn text(&self, field: &str) -> Result<String, UnreadableCall> {
         let text = self.optional_text(field)?.filter(|text| !text.is_empty());
         text.ok_or_else(|| UnreadableCall::field(field, "is missing"))
     }
 
-    /// A number that is needed.
+    /// Returns a required number.
     pub fn number(&self, field: &str) -> Result<i64, UnreadableCall> {
         let number = match self.get(field) {
             Some(Value::Number(number)) => number.as_i64(),
@@ -109,7 +109,7 @@ impl HttpCall {
         number.ok_or_else(|| UnreadableCall::field(field, "must be an integer"))
     }
 
-    /// A number that may be missing; `null` and an empty text, as forms have it, are as good as absent.
+    /// Returns an optional number. `null` and a form's empty text count as absent.
     pub fn optional_number(&self, field: &str) -> Result<Option<i64>, UnreadableCall> {
         match self.get(field) {
             None | Some(Value::Null) => Ok(None),
@@ -118,7 +118,7 @@ impl HttpCall {
         }
     }
 
-    /// A list of accounts that is needed: bare, separated by commas in a form, or in `TimNodes`.
+    /// Returns a required list of accounts, given as an array, as comma-separated text in a form, or as `TimNodes`.
     pub fn accounts(&self, field: &str) -> Result<Vec<String>, UnreadableCall> {
         let read = match self.get(field) {
             Some(Value::String(text)) if text.starts_with(['[', '{']) => {
@@ -142,13 +142,13 @@ impl HttpCall {
         names.ok_or_else(|| UnreadableCall::field(field, "a list of accounts is required"))
     }
 
-    /// A message that is needed, as the client protocol has it in JSON.
+    /// Returns a required message, in the JSON form of the client protocol.
     pub fn message(&self, field: &str) -> Result<TimMessage, UnreadableCall> {
         TimMessage::decode_payload(&self.object(field, "a message is required")?, Encoding::Json)
             .map_err(|error| UnreadableCall::field(field, format!("cannot decode the message: {error}")))
     }
 
-    /// The text of a nested object; forms hold it as text.
+    /// Returns a nested object as JSON text, which is how forms hold it.
     fn object(&self, field: &str, needed: &str) -> Result<Bytes, UnreadableCall> {
         match self.get(field) {
             Some(Value::String(text)) => Ok(text.clone().into()),
@@ -157,13 +157,13 @@ impl HttpCall {
         }
     }
 
-    /// The data of a room that is needed, as the client protocol has it in JSON.
+    /// Returns required room details, in the JSON form of the client protocol.
     pub fn room(&self, field: &str) -> Result<TimRoomBean, UnreadableCall> {
         TimRoomBean::decode_payload(&self.object(field, "room data is required")?, Encoding::Json)
             .map_err(|error| UnreadableCall::field(field, format!("cannot decode the room data: {error}")))
     }
 
-    /// A profile that is needed, as the client protocol has it in JSON.
+    /// Returns a required profile, in the JSON form of the client protocol.
     pub fn profile(&self, field: &str) -> Result<TimUserBean, UnreadableCall> {
         TimUserBean::decode_payload(&self.object(field, "a profile is required")?, Encoding::Json)
             .map_err(|error| UnreadableCall::field(field, format!("cannot decode the profile: {error}")))
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_known_in_any_case_and_the_query_fills_up() {
+    fn names_ignore_case_and_the_body_overrides_the_query() {
         let call = HttpCall::read(br#"{"Name": "a", "PassWord": "b"}"#, "").unwrap();
         assert_eq!(call.text("password").unwrap(), "b");
         let call = call.with_query("name=other&domain=c%20d").unwrap();
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_of_another_type_is_named() {
+    fn missing_or_mistyped_field_is_named() {
         let input = HttpCall::read(br#"{"name": 3, "empty": ""}"#, "").unwrap();
         let told = |error: UnreadableCall| error.to_string();
         assert!(told(input.text("name").unwrap_err()).contains("name: a string is required"));

@@ -1,5 +1,5 @@
-//! The tim wire protocol, so that unmodified tim clients can talk to us: frames, structs in both
-//! encodings, error codes and identifiers.
+//! The tim wire protocol, which unmodified tim clients speak: frames, structs in both encodings, error codes and
+//! identifiers.
 //!
 //! Everything here is pure: bytes in, values out. Nothing reads a socket, a clock or a random source.
 //!
@@ -10,7 +10,7 @@
 //!                                   WireStruct, in the connection's Encoding
 //! ```
 //!
-//! Numbers in comments such as "section 9" are those of the specification of the wire protocol.
+//! References such as "section 9" in comments are to the specification of the wire protocol.
 
 pub mod account_id;
 mod base58;

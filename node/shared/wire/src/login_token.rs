@@ -1,9 +1,9 @@
-//! One-time login tokens that both client generations understand: one secret number, told as a number
-//! below 2^53 (which every browser can hold) and as an id-like text.
+//! One-time login tokens for both client generations: one secret, presented as a number below 2^53 (which a browser can
+//! hold exactly) and as an ID-like text.
 //!
-//! The text is the number in the upper seven bytes and a check byte below, in base 58. Bit 52 is always
-//! set: so the decimal form has 16 digits, the text 11 characters, and neither can be mistaken for the
-//! other. 52 bits are random, so a server that accepts a token for longer than seconds must rate limit guesses.
+//! The text is the base 58 form of the number in the upper seven bytes and a check byte below. Bit 52 is always set, so
+//! the decimal form has 16 digits, the text has 11 characters, and neither can be mistaken for the other. 52 bits are
+//! random, so a server that accepts a token for longer than seconds must rate limit guesses.
 
 use std::fmt;
 
@@ -18,13 +18,13 @@ const NUMBER_MAX: u64 = (1 << 53) - 1;
 pub struct LoginToken(u64);
 
 impl LoginToken {
-    /// A token from random bits.
+    /// Creates a token from random bits.
     #[must_use]
     pub const fn from_random(random: u64) -> Self {
         Self(random & (MARK - 1) | MARK)
     }
 
-    /// The token of that number, if it can be one.
+    /// Returns the token with this number, if it is a valid one.
     #[must_use]
     pub fn from_number(number: i64) -> Option<Self> {
         u64::try_from(number)
@@ -33,7 +33,7 @@ impl LoginToken {
             .map(Self)
     }
 
-    /// The token of that text: the id form, or the decimal number.
+    /// Parses a token in its text form or as a decimal number.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         match base58::decode(text) {
@@ -45,25 +45,25 @@ impl LoginToken {
         }
     }
 
-    /// As `TimAck.t`, for 2.0 clients.
+    /// Returns the form for `TimAck.t`, which tim 2.0 clients read.
     #[must_use]
     pub const fn number(self) -> i64 {
         self.0.cast_signed()
     }
 
-    /// As `TimAck.n`, for 2.1 clients.
+    /// Returns the form for `TimAck.n`, which tim 2.1 clients read.
     #[must_use]
     pub fn text(self) -> String {
         base58::encode(self.checked())
     }
 
-    /// Tokens use the default seed whatever the cluster's is: nobody stores them.
+    /// Tokens use the default seed regardless of the cluster's, because they are short-lived.
     fn checked(self) -> u64 {
         IdScheme::default().checked(self.0 << 8)
     }
 }
 
-/// A token is a secret: never shown.
+/// Omits the token, which is a secret.
 impl fmt::Debug for LoginToken {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("LoginToken(…)")
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn other_numbers_are_no_tokens() {
+    fn out_of_range_numbers_are_not_tokens() {
         for number in [i64::MIN, -1, 0, 1, (1 << 52) - 1, 1 << 53, i64::MAX] {
             assert_eq!(LoginToken::from_number(number), None);
         }

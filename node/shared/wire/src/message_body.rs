@@ -1,8 +1,8 @@
-//! A message as it is stored: the part its sender wrote, apart from what the server fills in.
+//! The stored form of a message: the sender's fields, separate from those that the server fills in.
 //!
-//! A message is decoded once, split, and its body travels and rests in one form, whatever the clients'
-//! encodings are. For a delivery the stamp is spliced into the body by copying: nothing is decoded for
-//! thrift clients, and once per message for JSON clients.
+//! A message is decoded once and split. Its body is then transferred and stored in one form, whatever the clients'
+//! encodings. For a delivery, the stamp is spliced into the body by copying. That needs no decoding for Thrift clients,
+//! and one per message for JSON clients.
 //!
 //! ```text
 //! client frame -> TimMessage -> (MessageBody, MessageStamp) -> home, database, other nodes
@@ -31,7 +31,7 @@ wire_struct! {
         optional 7 "toTid" to_tid: Tid,
         /// Room.
         optional 8 "roomTid" room_tid: Tid,
-        /// Whether it waited for its receiver and came in a batch (17).
+        /// Whether it is delivered in a batch of offline messages (command 17).
         optional 11 "isOffline" is_offline: bool,
         /// Unix nanoseconds.
         optional 12 "timestamp" timestamp: i64,
@@ -50,12 +50,12 @@ impl MessageStamp {
     }
 }
 
-/// What the sender wrote, as the thrift struct of a message without the fields of [`MessageStamp`].
+/// The sender's fields: the Thrift struct of a message without the fields of [`MessageStamp`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct MessageBody(Bytes);
 
 impl MessageBody {
-    /// Parts a message. A list of targets that a client sent is dropped: it would go around the rights.
+    /// Splits a message. A client's list of targets is dropped, because it would bypass the permission checks.
     #[must_use]
     pub fn split(mut message: TimMessage) -> (Self, MessageStamp) {
         let stamp = MessageStamp {
@@ -71,26 +71,26 @@ impl MessageBody {
         (Self(message.encode_payload(Encoding::Thrift)), stamp)
     }
 
-    /// A body that [`Self::as_bytes`] gave earlier.
+    /// Restores a body from the result of [`Self::as_bytes`].
     ///
     /// # Errors
-    /// When the bytes are not a struct.
+    /// The bytes are not a struct.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut fields = RawFields::new(&bytes);
         while fields.next_field()?.is_some() {}
         Ok(Self(bytes))
     }
 
-    /// The stored form.
+    /// Returns the stored form.
     #[must_use]
     pub const fn as_bytes(&self) -> &Bytes {
         &self.0
     }
 
-    /// `msType` and `odType`, without reading the rest.
+    /// Returns `msType` and `odType` without decoding the rest.
     ///
     /// # Errors
-    /// When the stored bytes do not begin as a message.
+    /// The stored bytes do not begin like a message.
     pub fn kind(&self) -> Result<(i8, i8), DecodeError> {
         let mut reader = Reader::new(&self.0);
         let mut kinds = [0_i8; 2];
@@ -109,10 +109,10 @@ impl MessageBody {
         Ok((kinds[0], kinds[1]))
     }
 
-    /// The whole message again.
+    /// Reassembles the whole message.
     ///
     /// # Errors
-    /// When the stored bytes are not a message.
+    /// The stored bytes are not a message.
     pub fn message(&self, stamp: MessageStamp) -> Result<TimMessage, DecodeError> {
         let mut reader = Reader::of_measured(&self.0);
         let read = <TimMessage as ThriftValue>::read(&mut reader, Kind::Struct)?;
@@ -121,10 +121,10 @@ impl MessageBody {
         Ok(message)
     }
 
-    /// The payload of a delivery.
+    /// Returns the payload of a delivery.
     ///
     /// # Errors
-    /// When the stored bytes are not a message.
+    /// The stored bytes are not a message.
     pub fn payload(&self, stamp: &MessageStamp, encoding: Encoding) -> Result<Bytes, DecodeError> {
         match encoding {
             Encoding::Thrift => {
@@ -136,7 +136,7 @@ impl MessageBody {
         }
     }
 
-    /// Writes body and stamp as one struct, fields in ascending order as the reference has them.
+    /// Writes the body and the stamp as one struct, with fields in ascending order as in upstream tim.
     fn splice(&self, stamp: &MessageStamp, writer: &mut Writer) -> Result<(), DecodeError> {
         let mut encoded = Writer::with_capacity(STAMP_CAPACITY);
         stamp.write(&mut encoded);
@@ -173,18 +173,19 @@ impl MessageBody {
     }
 }
 
-/// Room for what the server fills in.
+/// Initial capacity for an encoded stamp.
 const STAMP_CAPACITY: usize = 192;
 
-/// Length only: the content may not reach a log.
+/// Shows only the length, because the content must not reach a log.
 impl std::fmt::Debug for MessageBody {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(formatter, "MessageBody({} bytes)", self.0.len())
     }
 }
 
-/// The payload of a list of messages: an offline batch (with an id) or a page of history (with one where more follows). Each is as
-/// [`MessageBody::payload`] gave it in the same encoding, so one that cannot be written is known before it is in the list.
+/// Returns the payload of a message list: an offline batch, which has an `id`, or a page of history, which has one if
+/// more frames follow. Each message comes from [`MessageBody::payload`] in the same encoding, so that a damaged one is
+/// detected before it is added.
 #[must_use]
 pub fn message_list_payload(id: Option<i64>, messages: &[Bytes], encoding: Encoding) -> Bytes {
     let length = LIST_CAPACITY + messages.iter().map(|message| message.len() + 1).sum::<usize>();
@@ -215,10 +216,10 @@ pub fn message_list_payload(id: Option<i64>, messages: &[Bytes], encoding: Encod
     }
 }
 
-/// Room for what stands around the messages of a list.
+/// Capacity for a list's overhead around its messages.
 const LIST_CAPACITY: usize = 64;
 
-/// Messages that are JSON already.
+/// Messages that are already encoded as JSON.
 struct WrittenMessages<'a>(&'a [Bytes]);
 
 impl JsonValue for WrittenMessages<'_> {

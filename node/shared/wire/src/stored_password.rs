@@ -1,10 +1,11 @@
-//! What an account's password is stored as: here, and at the reference engine, from which accounts are taken over.
+//! The stored forms of a password: this project's, and those of upstream tim, from which accounts are imported.
 
-/// Form of a bcrypt hash: `$2b$10$` and 53 characters of salt and hash.
+/// Length of a bcrypt hash: `$2b$10$` and 53 characters of salt and hash.
 const BCRYPT_CHARACTERS: usize = 60;
-/// Highest cost of a bcrypt hash that is taken: each step doubles what a login costs.
+/// Highest accepted bcrypt cost. Each step doubles the cost of a login.
 const BCRYPT_COST_MAX: u32 = 14;
-/// Fewer digits no checksum of 64 bits has but one in a million; a password that was handed in by mistake may.
+/// Only one 64-bit checksum in a million has fewer digits, so a shorter number is more likely a plain password passed
+/// by mistake.
 const CHECKSUM_DIGITS_MIN: usize = 13;
 
 /// The forms of a stored password.
@@ -12,13 +13,13 @@ const CHECKSUM_DIGITS_MIN: usize = 13;
 pub enum StoredPassword {
     /// Starts like a PHC string of argon2id, argon2i or argon2d. The rest is not validated.
     Argon2id,
-    /// Of the reference engine since 2.1.
+    /// The hash of upstream tim since 2.1.
     Bcrypt,
-    /// The 64 bits that the reference engine 2.0 has in place of a hash.
+    /// The 64-bit checksum that upstream tim 2.0 stores instead of a hash.
     Checksum(u64),
 }
 
-/// A text that is no stored password; it may be the password itself, so it is not told.
+/// The text is not a supported hash. The error omits it, because it may be the password itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unsupported password hash; expected Argon2 in PHC format, bcrypt with a cost of at most {BCRYPT_COST_MAX}, or a tim 2.0 numeric hash"
@@ -26,10 +27,10 @@ pub enum StoredPassword {
 pub struct UnknownForm;
 
 impl StoredPassword {
-    /// The form of a text.
+    /// Detects the form of a stored password.
     ///
     /// # Errors
-    /// It has none of them. It will not change by itself.
+    /// The text has none of the supported forms.
     pub fn of(text: &str) -> Result<Self, UnknownForm> {
         if ["$argon2id$", "$argon2i$", "$argon2d$"]
             .iter()
@@ -50,7 +51,7 @@ fn is_bcrypt(text: &str) -> bool {
     text.starts_with("$2") && text.len() == BCRYPT_CHARACTERS && text.is_ascii() && is_cheap
 }
 
-/// It may have a sign: some databases show it so.
+/// Parses a checksum. Some databases export it as a signed number.
 fn checksum(text: &str) -> Option<u64> {
     if text.trim_start_matches('-').len() < CHECKSUM_DIGITS_MIN {
         return None;

@@ -11,30 +11,30 @@ use crate::json::{self, JsonValue, ObjectWriter};
 use crate::thrift::{FieldHeader, Kind, Reader, ThriftValue, Writer};
 use crate::{DecodeError, Encoding};
 
-/// Room for a usual payload, so that most are written without growing the buffer.
+/// Initial capacity, so that most payloads are written without growing the buffer.
 const PAYLOAD_CAPACITY: usize = 256;
 
-/// A field of a struct, for who writes a client.
+/// Describes a field of a struct, for client documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Field {
     /// Its number in thrift.
     pub id: i16,
     /// Its name in JSON.
     pub member: &'static str,
-    /// Whether it is always there.
+    /// Whether it is always present.
     pub is_required: bool,
     /// Its type in Rust.
     pub rust_type: &'static str,
-    /// What is in it.
+    /// Its description.
     pub about: &'static str,
 }
 
 /// A struct of the protocol.
 ///
-/// Optional fields are left out when unset; required ones are always written, and have their default value
-/// when the other side left them out. Unknown fields and fields of another type are skipped.
+/// Optional fields are omitted when unset. Required ones are always written, and get their default value if the sender
+/// omitted them. Unknown and mistyped fields are skipped.
 pub trait WireStruct: Default + Sized + sealed::Sealed {
-    /// The table of its fields, ascending.
+    /// Its fields, in ascending order.
     const FIELDS: &'static [Field];
 
     /// Names of the JSON members, in the order of the field numbers.
@@ -44,7 +44,7 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
     #[doc(hidden)]
     fn write_thrift_fields(&self, writer: &mut Writer);
 
-    /// Reads the field if it is one of ours and has the right kind; says whether it did.
+    /// Reads the field if it belongs to this struct and has the right kind. Returns whether it did.
     #[doc(hidden)]
     fn read_thrift_field(
         &mut self,
@@ -56,7 +56,7 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
     #[doc(hidden)]
     fn write_json_members(&self, object: &mut ObjectWriter<'_>);
 
-    /// Reads the value of the member at that place of the table.
+    /// Reads the value of the member with this index in [`Self::MEMBERS`].
     #[doc(hidden)]
     fn read_json_member<'de, A: MapAccess<'de>>(
         &mut self,
@@ -65,8 +65,8 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
         memory: &mut ElementMemory,
     ) -> Result<(), A::Error>;
 
-    /// The payload of a frame. Encode once per encoding: the frames of several sessions differ only in their
-    /// header, see [`crate::frame::server_frame`].
+    /// Encodes the payload of a frame. Do so once per encoding: the frames of several sessions differ only in their
+    /// header; see [`crate::frame::server_frame`].
     #[must_use]
     fn encode_payload(&self, encoding: Encoding) -> Bytes {
         match encoding {
@@ -83,11 +83,11 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
         }
     }
 
-    /// Reads the payload of a frame. Binary fields share the payload's memory. Bytes after the end of a
-    /// thrift struct are ignored, as old Java clients send some.
+    /// Decodes the payload of a frame. Binary fields share the payload's memory. Bytes after the end of a Thrift struct
+    /// are ignored, because old Java clients send some.
     ///
     /// # Errors
-    /// When the payload is not in that encoding; see [`DecodeError::wire_code`] for what to answer.
+    /// The payload is malformed. [`DecodeError::wire_code`] gives the code to respond with.
     fn decode_payload(payload: &Bytes, encoding: Encoding) -> Result<Self, DecodeError> {
         match encoding {
             Encoding::Thrift => {
@@ -100,7 +100,7 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
 }
 
 pub(crate) mod sealed {
-    //! Keeps the structs of the protocol to this crate.
+    //! Prevents other crates from implementing the protocol's struct trait.
 
     /// Only this crate can implement it.
     pub trait Sealed {}
@@ -208,7 +208,7 @@ macro_rules! wire_struct {
     };
 }
 
-/// Whether a field is always there.
+/// Whether a field is required.
 macro_rules! is_required {
     (required) => {
         true
@@ -234,7 +234,7 @@ macro_rules! field_ref {
     };
 }
 
-/// A value that was read, as the field keeps it.
+/// Converts a decoded value to the field's type.
 macro_rules! field_value {
     (required, $value:expr) => {
         $value

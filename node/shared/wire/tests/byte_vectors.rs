@@ -1,4 +1,4 @@
-//! The bytes that were captured from the reference server (section 22), read and written.
+//! Decodes and encodes the bytes that were captured from upstream tim (section 22).
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
@@ -17,7 +17,7 @@ mod whole_structs;
 const NODE: &str = "UHuS8PoK2LX";
 const TEXT: Encoding = Encoding::Thrift;
 
-/// Hexadecimal digits and words in single quotes, which stand for their characters.
+/// Parses a test vector: hexadecimal digits, and literal text in single quotes.
 fn bytes(vector: &str) -> Bytes {
     let mut out = Vec::new();
     for (index, part) in vector.split('\'').enumerate() {

@@ -13,7 +13,7 @@ fn checksums_have_their_check_values() {
 }
 
 #[test]
-fn default_scheme_gives_the_ids_of_the_reference() {
+fn default_scheme_matches_upstream_tim() {
     let scheme = IdScheme::default();
     assert_eq!(scheme.check_seed, [0, 0x10, 0, 0, 0, 0, 0, 0]);
     for (name, id) in [
@@ -35,7 +35,7 @@ fn default_scheme_gives_the_ids_of_the_reference() {
 }
 
 #[test]
-fn the_sender_of_system_messages_is_nobodys_id() {
+fn system_sender_is_not_a_valid_id() {
     for scheme in [IdScheme::default(), IdScheme::default().with_names_as_ids()] {
         assert!(!scheme.is_valid("|system"));
     }
@@ -89,7 +89,7 @@ fn families_differ_from_the_default_by_one_check_byte() {
 }
 
 #[test]
-fn names_may_be_ids_unless_they_hold_what_ends_an_id() {
+fn names_are_valid_ids_unless_they_contain_a_separator() {
     let scheme = IdScheme::default().with_names_as_ids();
     assert_eq!(
         scheme.account_id("user-4711@example", DOMAIN),
@@ -119,7 +119,7 @@ fn an_empty_domain_is_left_out() {
 
 proptest! {
     #[test]
-    fn made_ids_are_valid_and_changed_ones_are_not(random in any::<[u8; 8]>(), flip in 0_u32..64) {
+    fn derived_ids_are_valid_and_altered_ones_are_not(random in any::<[u8; 8]>(), flip in 0_u32..64) {
         let scheme = IdScheme::default();
         let id = scheme.room_id(random, DOMAIN);
         prop_assert!(scheme.is_valid(&id));
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_judged_without_harm(text in ".{0,80}") {
+    fn validating_arbitrary_text_never_panics(text in ".{0,80}") {
         let _ = IdScheme::default().is_valid(&text);
     }
 }

@@ -38,7 +38,7 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// What the caller needs to decrypt the messages of one session.
+    /// The data that the caller needs to decrypt the messages of one session.
     #[derive(Debug)]
     pub struct TimGrant {
         /// The account that sends with the session.

@@ -17,7 +17,7 @@ pub const TOKENS_MAX: usize = 32;
 /// The maximum lifetime of an invitation.
 pub const INVITATION_SECONDS_MAX: i64 = 30 * 86_400;
 
-/// Returns what a key signs to use the mailbox `id` on the connection that was given `nonce`.
+/// Returns the message that a key signs to use the mailbox `id` on the connection that was given `nonce`.
 #[must_use]
 pub fn proof_message(nonce: &[u8], id: &[u8]) -> Vec<u8> {
     [PROOF_LABEL, nonce, id].concat()
@@ -82,7 +82,7 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// What a connection needs to use mailboxes.
+    /// The nonce, token key and limits that a connection needs to use mailboxes.
     #[derive(Debug)]
     pub struct TimMailboxInfo {
         /// The 32 bytes that signatures on this connection cover.

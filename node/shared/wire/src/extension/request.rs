@@ -171,7 +171,7 @@ pub mod op {
     pub const HIDE: &str = "hide";
     /// Hides the messages up to `mid` from the caller, which is final.
     pub const CLEAR_HISTORY: &str = "clearHistory";
-    /// Pins or unpins the message `mid` for everybody in the conversation.
+    /// Pins or unpins the message `mid` for all members of the conversation.
     pub const PIN_MESSAGE: &str = "pinMessage";
     /// Returns a conversation's pinned `messages`.
     pub const PINS: &str = "pins";

@@ -1,19 +1,19 @@
-//! Big-data frames (section 15): `[command] [length]? [target] [separator] [data]`, in the form with the
-//! length that timjs sends and the one without that timgo and atim send.
+//! Big-data frames (section 15): `[command] [length]? [target] [separator] [data]`. timjs sends the long form, which
+//! has the length. timgo and atim send the short form.
 //!
-//! Which form a frame has is decided by its content: bytes 1…4 equal to the length of the message say the
-//! long form; a number above any allowed length whose first byte is text says that the target begins there; anything else
-//! announces more messages that belong to this one.
+//! The content determines the form. If bytes 1 to 4 equal the message's length, it is the long form. If they exceed the
+//! maximum length and the first of them is a text character, the target begins there. Otherwise they announce a frame
+//! that continues in further messages.
 
 use bytes::{Bytes, BytesMut};
 
 use super::FLAG;
 use crate::Command;
 
-/// First byte, four bytes of length, and at least one more.
+/// The command byte, four bytes of length, and at least one more.
 const LONG_FORM_LENGTH_MIN: usize = 6;
 const LENGTH_FIELD_END: usize = 5;
-/// Ids of accounts and rooms consist of bytes from here on. A length that begins with one says more than 512 MiB.
+/// The lowest byte in account and room IDs. A length that begins with such a byte would exceed 512 MiB.
 const TEXT_FROM: u8 = 0x20;
 
 /// A complete big-data frame.
@@ -21,13 +21,13 @@ const TEXT_FROM: u8 = 0x20;
 pub struct BigData {
     /// 95, 96 or 97.
     pub command: Command,
-    /// Account, or virtual room; towards clients of 95 and 96 the sender.
+    /// The target account or virtual room. In commands 95 and 96 from the server, the sender.
     pub node: String,
     /// The data.
     pub data: Bytes,
 }
 
-/// Leaves out who and what: no account and no content may reach a log.
+/// Omits the account and the data, which must not reach a log.
 impl std::fmt::Debug for BigData {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { command, data, .. } = self;
@@ -39,7 +39,7 @@ impl std::fmt::Debug for BigData {
     }
 }
 
-/// What a WebSocket message of a client is, seen as a big-data frame.
+/// The result of parsing a client's WebSocket message as a big-data frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BigDataPiece {
     /// A whole frame.
@@ -49,23 +49,23 @@ pub enum BigDataPiece {
         /// Length of the whole frame.
         length: usize,
     },
-    /// The same of a frame that is larger than allowed: answered with 4114 of type 96, and what follows of it is passed over.
+    /// The beginning of a frame that exceeds the size limit. The response is error 4114 of type 96, and the rest of the
+    /// frame is skipped.
     TooLarge {
         /// Length of the whole frame.
         length: usize,
     },
-    /// Longer than it says: answered with 4114 of type 96.
+    /// The frame exceeds its announced length. The response is error 4114 of type 96.
     TooLong,
-    /// Without the separator of its command, or with something before it that is no text: answered like one that
-    /// is too long.
+    /// The separator is missing, or the target before it is not text. The response is the same as for
+    /// [`Self::TooLong`].
     NoTarget,
-    /// Too short to mean anything: passed over in silence.
+    /// Too short to be a frame. It gets no response.
     Ignored,
 }
 
 impl BigData {
-    /// Looks at one message whose command is a big-data one. `length_max` is the largest frame allowed, in
-    /// bytes.
+    /// Parses one message with a big-data command. `length_max` is the maximum frame size in bytes.
     #[must_use]
     pub fn parse(frame: &Bytes, length_max: usize) -> BigDataPiece {
         let Some(command) = big_command(frame) else {
@@ -90,7 +90,7 @@ impl BigData {
         BigDataPiece::First { length: announced }
     }
 
-    /// Reads the form that the server sends: never with a length.
+    /// Parses a frame from the server, which never has a length.
     #[must_use]
     pub fn parse_from_server(command: Command, payload: &Bytes) -> Option<Self> {
         match complete(command, payload) {
@@ -99,7 +99,7 @@ impl BigData {
         }
     }
 
-    /// The frame that the server sends.
+    /// Encodes the frame as the server sends it.
     #[must_use]
     pub fn server_frame(&self) -> Bytes {
         let mut frame = BytesMut::with_capacity(2 + self.node.len() + self.data.len());
@@ -108,13 +108,13 @@ impl BigData {
         frame.freeze()
     }
 
-    /// The frame that a client sends, with its length.
+    /// Encodes the frame as a client sends it, with its length.
     #[must_use]
     pub fn client_frame(&self) -> Bytes {
         let length = LENGTH_FIELD_END + self.node.len() + 1 + self.data.len();
         let mut frame = BytesMut::with_capacity(length);
         frame.extend_from_slice(&[self.command.number()]);
-        // Frames of 4 GiB are refused by every WebSocket on the way.
+        // Every WebSocket implementation on the path rejects frames of 4 GiB anyway.
         frame.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
         self.write_body(&mut frame);
         frame.freeze()
@@ -141,7 +141,7 @@ fn announced_length(frame: &[u8]) -> usize {
     usize::try_from(u32::from_be_bytes(field)).unwrap_or(usize::MAX)
 }
 
-/// Text ends its target with `|`, bytes with 0x83.
+/// Returns the byte that terminates the target: `|` for text, and 0x83 for binary data.
 const fn separator(command: Command) -> u8 {
     if matches!(command, Command::BigString) {
         b'|'
@@ -150,8 +150,8 @@ const fn separator(command: Command) -> u8 {
     }
 }
 
-/// Whether the target ends here. timjs means `|` and writes a zero, since it puts the text into an array of numbers; no id has
-/// one.
+/// Returns whether `byte` terminates the target. timjs sends a zero instead of `|`, because it stores the character in
+/// a numeric array. No ID contains a zero.
 fn ends_target(command: Command, byte: u8) -> bool {
     byte == separator(command) || (command == Command::BigString && byte == 0)
 }
@@ -179,17 +179,17 @@ pub struct BigDataAssembler {
 
 #[derive(Debug)]
 struct Begun {
-    /// What has come, unless it is passed over.
+    /// The bytes received so far, unless the frame is skipped.
     collected: BytesMut,
-    /// How much that was.
+    /// The number of bytes received.
     arrived: usize,
     length: usize,
-    /// It is counted and not kept.
+    /// The frame is skipped: its bytes are counted and discarded.
     is_passed_over: bool,
 }
 
 impl BigDataAssembler {
-    /// For frames of at most `length_max` bytes.
+    /// Creates an assembler for frames of at most `length_max` bytes.
     #[must_use]
     pub const fn new(length_max: usize) -> Self {
         Self {
@@ -198,19 +198,20 @@ impl BigDataAssembler {
         }
     }
 
-    /// Whether a frame was begun: then every message of the socket belongs to it, whatever its first byte.
+    /// Returns whether a frame is incomplete. Every message then belongs to it, whatever its first byte.
     #[must_use]
     pub const fn is_open(&self) -> bool {
         self.begun.is_some()
     }
 
-    /// Bytes held for a begun frame.
+    /// Returns the bytes held for the incomplete frame.
     #[must_use]
     pub fn collected_length(&self) -> usize {
         self.begun.as_ref().map_or(0, |begun| begun.collected.len())
     }
 
-    /// From now on what comes of the begun frame is counted and not kept. Its end is [`BigDataPiece::Ignored`].
+    /// Skips the incomplete frame: its remaining bytes are counted and discarded, and it ends with
+    /// [`BigDataPiece::Ignored`].
     pub fn pass_over(&mut self) {
         if let Some(begun) = &mut self.begun {
             begun.collected = BytesMut::new();
@@ -218,11 +219,11 @@ impl BigDataAssembler {
         }
     }
 
-    /// Takes a message. Nothing while a begun frame is not yet whole; one that is too large is passed over. As with the
-    /// reference, a message that overshoots the frame ends it and stands for itself: the caller treats [`Err`] as a new frame.
+    /// Adds a message. Returns `None` while a frame is incomplete. An oversized frame is skipped.
     ///
     /// # Errors
-    /// Gives the message back when it overshoots the begun frame.
+    /// Returns the message if it exceeds the incomplete frame's announced length. As in upstream tim, that frame is
+    /// discarded, and the caller treats the message as a new frame.
     pub fn push(&mut self, message: Bytes) -> Result<Option<BigDataPiece>, Bytes> {
         let Some(mut begun) = self.begun.take() else {
             return Ok(self.begin(&message));
@@ -246,7 +247,7 @@ impl BigDataAssembler {
 
     fn begin(&mut self, message: &Bytes) -> Option<BigDataPiece> {
         let (piece, length, collected) = match BigData::parse(message, self.length_max) {
-            // Memory is taken as bytes arrive, never as announced.
+            // Allocate as bytes arrive, never by the announced length.
             BigDataPiece::First { length } => (None, length, BytesMut::from(&message[..])),
             BigDataPiece::TooLarge { length } => {
                 (Some(BigDataPiece::TooLarge { length }), length, BytesMut::new())

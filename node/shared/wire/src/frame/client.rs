@@ -6,22 +6,22 @@ use super::{FLAG, SYNC_ID_LENGTH};
 use crate::thrift::{Kind, Reader};
 use crate::{Command, DecodeError, Encoding};
 
-/// A frame from a client, its payload not yet read: what is allowed at all is decided by the command alone.
+/// A frame from a client, with its payload still encoded, so that the command alone decides whether it is allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFrame {
-    /// The command's number, also when it is none of [`Command`].
+    /// The command's number, even if it is not a [`Command`].
     pub number: u8,
     /// Encoding of this payload.
     pub encoding: Encoding,
-    /// What follows the first byte.
+    /// The bytes after the first.
     pub payload: Bytes,
 }
 
 impl ClientFrame {
-    /// Takes a frame apart.
+    /// Splits a frame into its header and payload.
     ///
     /// # Errors
-    /// When it is empty.
+    /// The frame is empty.
     pub fn parse(frame: Bytes) -> Result<Self, DecodeError> {
         let first = *frame.first().ok_or(DecodeError::FrameTooShort { length: 0 })?;
         let encoding = if first & FLAG == 0 {
@@ -36,21 +36,21 @@ impl ClientFrame {
         })
     }
 
-    /// The command, if it is a known one.
+    /// Returns the command, if it is a known one.
     #[must_use]
     pub fn command(&self) -> Option<Command> {
         Command::from_number(self.number)
     }
 
-    /// The number as an ack would name it.
+    /// Returns the command's number as an ack carries it.
     #[must_use]
     pub const fn tim_type(&self) -> i8 {
         // Without the flag bit it is below 128.
         self.number as i8
     }
 
-    /// Whether a struct in thrift ends before its payload does. Java's buffers leave zeros behind what was written to them, and
-    /// clients that send those, as atim does, take no large frames.
+    /// Returns whether a Thrift payload has bytes after its struct. Java clients such as atim send their buffer's
+    /// trailing zeros, and those clients accept no large frames.
     #[must_use]
     pub fn has_rest(&self) -> bool {
         if self.encoding != Encoding::Thrift {
@@ -60,10 +60,10 @@ impl ClientFrame {
         reader.skip(Kind::Struct).is_ok() && reader.position() < self.payload.len()
     }
 
-    /// The sync id that a frame of command 12 confirms. What follows it is ignored.
+    /// Returns the sync ID that a frame of command 12 confirms. Trailing bytes are ignored.
     ///
     /// # Errors
-    /// When it is not there.
+    /// The payload is too short.
     pub fn confirmed_sync_id(&self) -> Result<i32, DecodeError> {
         self.payload
             .first_chunk::<SYNC_ID_LENGTH>()
@@ -74,7 +74,7 @@ impl ClientFrame {
     }
 }
 
-/// Builds a frame of a client.
+/// Builds a client frame.
 #[must_use]
 pub fn client_frame(command: Command, encoding: Encoding, payload: &[u8]) -> Bytes {
     let flag = if encoding == Encoding::Json { FLAG } else { 0 };
@@ -84,7 +84,7 @@ pub fn client_frame(command: Command, encoding: Encoding, payload: &[u8]) -> Byt
     frame.freeze()
 }
 
-/// Builds a frame of a client that has no payload: ping, offline request.
+/// Builds a client frame without a payload, such as a ping or a request for offline messages.
 #[must_use]
 pub fn empty_client_frame(command: Command, encoding: Encoding) -> Bytes {
     client_frame(command, encoding, &[])

@@ -1,4 +1,4 @@
-//! What a client asks for: a frame with its payload read.
+//! Client frames with their payloads decoded.
 
 use super::ClientFrame;
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ClientRequest {
-    /// The delivery with that sync id arrived.
+    /// Confirms the delivery with this sync ID.
     Confirm {
         /// The sync id.
         sync_id: i32,
@@ -17,17 +17,17 @@ pub enum ClientRequest {
     Ping,
     /// Create an account.
     Register(TimAuth),
-    /// Make a login token.
+    /// Create a login token.
     Token(TimAuth),
     /// Log in.
     Login(TimAuth),
-    /// Send what waited.
+    /// Request offline messages.
     OfflineMessages,
-    /// Tell the roster.
+    /// Send presence to the whole roster.
     BroadcastPresence(TimPresence),
-    /// Tell these accounts.
+    /// Send presence to named accounts.
     Presence(TimPresence),
-    /// Send history.
+    /// Request history.
     PullMessages(TimReq),
     /// Virtual-room operation.
     VirtualRoom(TimReq),
@@ -35,16 +35,16 @@ pub enum ClientRequest {
     Business(TimReq),
     /// Profile or room query, or update.
     Nodes(TimNodes),
-    /// A message; also revoke and burn, whose commands mean the same.
+    /// A message, revoke or burn. Their three commands are handled alike.
     Message {
-        /// 90, 92 or 93: what an error names.
+        /// 90, 92 or 93, for an error response.
         command: Command,
         /// The message.
         message: TimMessage,
     },
     /// Data for a virtual room.
     Stream(TimStream),
-    /// A big-data frame, whose pieces go to [`super::BigDataAssembler`] as they came.
+    /// A big-data frame. Pass its messages unchanged to [`super::BigDataAssembler`].
     BigData {
         /// 95, 96 or 97.
         command: Command,
@@ -57,10 +57,10 @@ pub enum ClientRequest {
 }
 
 impl ClientFrame {
-    /// Reads the payload.
+    /// Decodes the payload.
     ///
     /// # Errors
-    /// When it is not what the command wants.
+    /// The payload is not valid for the command.
     pub fn request(&self) -> Result<ClientRequest, DecodeError> {
         let Some(command) = self.command() else {
             return Ok(ClientRequest::Unknown { number: self.number });
@@ -92,10 +92,10 @@ impl ClientFrame {
         })
     }
 
-    /// Reads the payload as one struct.
+    /// Decodes the payload as one struct.
     ///
     /// # Errors
-    /// When it is not one.
+    /// The payload is malformed.
     pub fn decode<T: WireStruct>(&self) -> Result<T, DecodeError> {
         T::decode_payload(&self.payload, self.encoding)
     }

@@ -5,22 +5,22 @@ use bytes::{Bytes, BytesMut};
 use super::{FLAG, SYNC_ID_LENGTH};
 use crate::{Command, DecodeError};
 
-/// A frame from a server. Its encoding is the one of the login and is not told by the frame.
+/// A frame from a server. It does not indicate its encoding, which is that of the login.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerFrame {
-    /// The command's number, also when it is none of [`Command`].
+    /// The command's number, even if it is not a [`Command`].
     pub number: u8,
-    /// What to confirm, if a confirmation is wanted.
+    /// The ID to confirm, if the frame needs a confirmation.
     pub sync_id: Option<i32>,
-    /// What follows the header.
+    /// The bytes after the header.
     pub payload: Bytes,
 }
 
 impl ServerFrame {
-    /// Takes a frame apart.
+    /// Splits a frame into its header and payload.
     ///
     /// # Errors
-    /// When it is empty, or ends inside its sync id.
+    /// The frame is empty, or ends inside its sync ID.
     pub fn parse(frame: Bytes) -> Result<Self, DecodeError> {
         let too_short = DecodeError::FrameTooShort { length: frame.len() };
         let Some((first, rest)) = frame.split_first() else {
@@ -42,15 +42,15 @@ impl ServerFrame {
         })
     }
 
-    /// The command, if it is a known one.
+    /// Returns the command, if it is a known one.
     #[must_use]
     pub fn command(&self) -> Option<Command> {
         Command::from_number(self.number)
     }
 }
 
-/// Builds a frame of the server: a header of one or five bytes, and a payload that was encoded once for
-/// all sessions of its encoding.
+/// Builds a server frame: a header of one or five bytes, and a payload that can be encoded once for all sessions with
+/// the same encoding.
 #[must_use]
 pub fn server_frame(command: Command, sync_id: Option<i32>, payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(1 + SYNC_ID_LENGTH + payload.len());

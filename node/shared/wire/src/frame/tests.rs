@@ -37,8 +37,8 @@ fn the_flag_bit_means_json_from_clients_and_confirmation_from_servers() {
 }
 
 #[test]
-fn what_is_built_on_buffers_of_java_is_known_by_what_it_leaves_behind() {
-    // "Send me my friends" of atim, of timgo and of timjs; what is cut off.
+fn java_clients_are_detected_by_trailing_bytes() {
+    // A roster request from atim, timgo and timjs, and a truncated one.
     let sent: [(&[u8], bool); 4] = [
         (&[0x29, 0x15, 2, 0, 0], true),
         (&[0x29, 0x15, 2, 0], false),
@@ -86,7 +86,7 @@ fn commands_a_client_cannot_send_are_unknown() {
 }
 
 #[test]
-fn command_numbers_come_back() {
+fn command_numbers_round_trip() {
     for command in Command::ALL {
         assert_eq!(Command::from_number(command.number()), Some(command));
     }
@@ -104,7 +104,7 @@ fn one_payload_serves_all_sessions() {
 }
 
 #[test]
-fn both_forms_of_big_data_are_told_apart() {
+fn both_forms_of_big_data_are_recognised() {
     let expected = BigDataPiece::Complete(big(Command::BigString, "ZsV5WMTqYAv", b"BIGSTR"));
     let long = [&[0x5f, 0, 0, 0, 23][..], b"ZsV5WMTqYAv|BIGSTR"].concat();
     let long_json = [&[0xdf, 0, 0, 0, 23][..], b"ZsV5WMTqYAv|BIGSTR"].concat();
@@ -120,7 +120,7 @@ fn both_forms_of_big_data_are_told_apart() {
 }
 
 #[test]
-fn odd_big_data_is_told_apart() {
+fn malformed_big_data_is_classified() {
     assert_eq!(parse(&[0x5f, 0, 0, 0, 5]), BigDataPiece::Ignored);
     assert_eq!(parse(&[0x5f, 0, 0, 0, 6, b'a', b'|']), BigDataPiece::TooLong);
     assert_eq!(
@@ -141,7 +141,7 @@ fn odd_big_data_is_told_apart() {
 }
 
 #[test]
-fn a_begun_frame_takes_whatever_comes_next() {
+fn incomplete_frame_consumes_any_next_message() {
     let whole = big(Command::BigBinaryStream, "room", &[13; 40]).client_frame();
     let mut assembler = BigDataAssembler::new(LENGTH_MAX);
     assert_eq!(assembler.push(whole.slice(..10)), Ok(None));
@@ -161,7 +161,7 @@ fn a_begun_frame_takes_whatever_comes_next() {
 }
 
 #[test]
-fn what_overshoots_stands_for_itself() {
+fn overshooting_message_is_returned_as_a_new_frame() {
     let whole = big(Command::BigString, "node", b"text").client_frame();
     let mut assembler = BigDataAssembler::new(LENGTH_MAX);
     assert_eq!(assembler.push(whole.slice(..whole.len() - 1)), Ok(None));
@@ -186,7 +186,7 @@ fn the_zero_that_timjs_writes_ends_a_text_target_and_no_other() {
 }
 
 #[test]
-fn of_a_frame_that_is_too_large_the_pieces_are_counted_and_not_kept() {
+fn oversized_frame_is_skipped_without_buffering() {
     const LENGTH: usize = LENGTH_MAX + 10;
     let whole = big(Command::BigBinary, "node", &[13; LENGTH - 10]).client_frame();
     assert_eq!(whole.len(), LENGTH);
@@ -204,7 +204,7 @@ fn of_a_frame_that_is_too_large_the_pieces_are_counted_and_not_kept() {
 }
 
 #[test]
-fn what_is_refused_for_another_reason_is_not_kept_either() {
+fn rejected_frame_is_skipped_without_buffering() {
     let whole = big(Command::BigString, "node", b"some text").client_frame();
     let mut assembler = BigDataAssembler::new(LENGTH_MAX);
     assert_eq!(assembler.push(whole.slice(..8)), Ok(None));
@@ -216,7 +216,7 @@ fn what_is_refused_for_another_reason_is_not_kept_either() {
 
 proptest! {
     #[test]
-    fn big_data_comes_back(node in "[1-9A-Za-z]{1,64}", data in prop::collection::vec(any::<u8>(), 0..100)) {
+    fn big_data_round_trips(node in "[1-9A-Za-z]{1,64}", data in prop::collection::vec(any::<u8>(), 0..100)) {
         for command in [Command::BigString, Command::BigBinary, Command::BigBinaryStream] {
             let frame = big(command, &node, &data);
             prop_assert_eq!(parse(&frame.client_frame()), BigDataPiece::Complete(frame.clone()));
@@ -226,7 +226,7 @@ proptest! {
     }
 
     #[test]
-    fn however_a_frame_is_split_it_is_the_same(
+    fn reassembly_is_independent_of_the_split(
         node in "[1-9A-Za-z]{1,64}",
         data in prop::collection::vec(any::<u8>(), 1..100),
         mut cuts in prop::collection::vec(any::<prop::sample::Index>(), 0..6),
@@ -234,7 +234,7 @@ proptest! {
         for command in [Command::BigString, Command::BigBinary, Command::BigBinaryStream] {
             let frame = big(command, &node, &data);
             let whole = frame.client_frame();
-            // A beginning of less than six bytes means nothing.
+            // A first message of fewer than six bytes is ignored.
             let mut places: Vec<usize> = cuts.iter_mut().map(|cut| 6 + cut.index(whole.len() - 6)).collect();
             places.extend([0, whole.len()]);
             places.sort_unstable();

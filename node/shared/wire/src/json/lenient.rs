@@ -19,7 +19,7 @@ pub(crate) fn read<T: WireStruct>(text: &[u8]) -> Result<T, DecodeError> {
     }
 }
 
-/// The same for text without halves of characters.
+/// Like [`read`], but fails on lone surrogates.
 fn read_strictly<T: WireStruct>(text: &[u8]) -> Result<T, DecodeError> {
     let mut memory = ElementMemory::of_payload(text.len());
     let mut deserializer = serde_json::Deserializer::from_slice(text);
@@ -66,7 +66,7 @@ impl<'de, T: WireStruct> Visitor<'de> for TopLevel<'_, T> {
     }
 }
 
-/// Reads any JSON value; nothing when it is null or not of type `T`.
+/// Reads any JSON value, and gives `None` if it is null or not of type `T`.
 pub(crate) struct Lenient<'m, T> {
     memory: &'m mut ElementMemory,
     kind: PhantomData<T>,
@@ -136,7 +136,7 @@ impl<'de, T: JsonValue> Visitor<'de> for Lenient<'_, T> {
     }
 }
 
-/// Finds which member of a struct a name means, without keeping the name.
+/// Resolves a name to a struct member without allocating it.
 pub(super) struct MemberName<T>(PhantomData<T>);
 
 impl<T> MemberName<T> {

@@ -1,7 +1,7 @@
-//! The JSON form of the structs (section 6): forgiving in what it reads, plain in what it writes.
+//! The JSON form of the structs (section 6). Reading is lenient, and writing is strict.
 //!
-//! A member of the wrong type is left out and the others are kept, as clients of the reference rely on;
-//! text that is not JSON at all is an error.
+//! A member of the wrong type is skipped and the others are kept, which clients of upstream tim rely on. Text that is
+//! not JSON is an error.
 
 mod lenient;
 mod surrogates;

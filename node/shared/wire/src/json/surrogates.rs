@@ -1,13 +1,14 @@
-//! Halves of surrogate pairs. JavaScript counts text in units of 16 bits, so what is cut there may end in half a character, which
-//! `JSON.stringify` writes as an escape. It is JSON all the same; the reference reads U+FFFD, and the parser here nothing.
+//! Lone UTF-16 surrogates. JavaScript strings consist of 16-bit units, so a truncated one may end in half a pair, which
+//! `JSON.stringify` writes as an escape. That is valid JSON. Upstream tim reads it as U+FFFD, but `serde_json` rejects
+//! it.
 
-/// An escape of one unit: `\uXXXX`.
+/// Length of one escape: `\uXXXX`.
 const ESCAPE_BYTES: usize = 6;
 
-/// Any JSON value, with U+FFFD in place of halves.
+/// Parses any JSON value, replacing lone surrogates with U+FFFD.
 ///
 /// # Errors
-/// When it is not JSON.
+/// The text is not JSON.
 pub fn read_value(text: &[u8]) -> serde_json::Result<serde_json::Value> {
     serde_json::from_slice(text).or_else(|error| match mended(text) {
         Some(text) => serde_json::from_slice(&text),
@@ -15,7 +16,7 @@ pub fn read_value(text: &[u8]) -> serde_json::Result<serde_json::Value> {
     })
 }
 
-/// The text with U+FFFD in place of every half, of the same length; nothing where there is none.
+/// Returns the text, of the same length, with each lone surrogate replaced by U+FFFD, or `None` if it has none.
 pub(super) fn mended(text: &[u8]) -> Option<Vec<u8>> {
     let mut mended = None;
     let mut place = 0;
@@ -25,7 +26,7 @@ pub(super) fn mended(text: &[u8]) -> Option<Vec<u8>> {
             continue;
         }
         let Some(first) = unit(text, place) else {
-            // The escape of one character, perhaps of a backslash.
+            // A two-byte escape, possibly of a backslash.
             place += 2;
             continue;
         };
@@ -43,7 +44,7 @@ pub(super) fn mended(text: &[u8]) -> Option<Vec<u8>> {
     mended
 }
 
-/// The unit whose escape begins at a place.
+/// Returns the UTF-16 unit whose escape begins at `place`.
 fn unit(text: &[u8], place: usize) -> Option<u16> {
     let digits = text.get(place..place + ESCAPE_BYTES)?.strip_prefix(b"\\u")?;
     let is_number = digits.iter().all(u8::is_ascii_hexdigit);
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn halves_are_replaced_and_nothing_else() {
+    fn only_lone_surrogates_are_replaced() {
         for (text, expected) in [
             (r"cut \ud83d", Some(r"cut \ufffd")),
             (r"\uDE00 \ud83d\ud83d\ude00", Some(r"\ufffd \ufffd\ud83d\ude00")),

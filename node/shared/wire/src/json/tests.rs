@@ -1,4 +1,4 @@
-//! What the JSON form forgives and what it does not.
+//! Which deviations the JSON reader tolerates, and which it rejects.
 
 use bytes::Bytes;
 
@@ -25,7 +25,7 @@ fn required_members_are_always_written_and_unset_ones_never() {
 }
 
 #[test]
-fn a_login_reply_is_written_as_the_reference_does() {
+fn login_reply_matches_upstream_tim() {
     let ack = TimAck {
         t: Some(-1_610_835_149),
         n: Some("CpsQjjWDkV".to_owned()),
@@ -97,7 +97,7 @@ fn a_wrong_type_leaves_the_other_members() {
 }
 
 #[test]
-fn broken_text_is_an_error_with_the_code_of_the_reference() {
+fn malformed_json_has_upstream_tims_error_code() {
     let deep = "[".repeat(100_000);
     let texts = [
         "",

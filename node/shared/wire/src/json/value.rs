@@ -1,4 +1,4 @@
-//! How the types of struct fields look in JSON.
+//! The JSON form of each field type.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,9 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A type that can be a member. Each `from_…` says what a JSON value of that sort becomes; nothing means
-/// that it is not of this type. What lists and objects keep is booked.
+/// A type that can be a JSON member. Each `from_…` method converts one kind of JSON value, and gives `None` if it does
+/// not fit this type. Elements of lists and objects are charged to the memory budget.
 pub(crate) trait JsonValue: Sized {
-    /// Writes the value.
     fn write_json(&self, out: &mut Vec<u8>);
 
     fn from_bool(_: bool) -> Option<Self> {
@@ -96,7 +95,7 @@ impl JsonValue for Bytes {
     }
 
     fn from_text(value: &str) -> Option<Self> {
-        // MIME, and the encoders that follow it, break it into lines; readers of the reference pass over the breaks.
+        // MIME encoders break base64 into lines, and upstream tim ignores the breaks.
         let is_broken = value.bytes().any(|byte| matches!(byte, b'\r' | b'\n'));
         let decoded = match is_broken {
             false => BASE64.decode(value),
@@ -105,7 +104,7 @@ impl JsonValue for Bytes {
         decoded.ok().map(Self::from)
     }
 
-    /// As a list of numbers, as arrays of JavaScript are written and the reference reads them too.
+    /// Accepts a list of numbers, which is how JavaScript writes arrays. Upstream tim accepts it too.
     fn from_list<'de, A: SeqAccess<'de>>(
         mut list: A,
         memory: &mut ElementMemory,
@@ -122,7 +121,7 @@ impl JsonValue for Bytes {
     }
 }
 
-/// Books an element of type `T`.
+/// Charges one element of type `T` to the memory budget.
 fn charge<T, E: serde::de::Error>(memory: &mut ElementMemory) -> Result<(), E> {
     memory.charge(size_of::<T>()).map_err(E::custom)
 }

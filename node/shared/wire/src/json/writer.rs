@@ -18,7 +18,7 @@ impl<'a> ObjectWriter<'a> {
         Self { out, empty: true }
     }
 
-    /// One member.
+    /// Writes one member.
     pub(crate) fn member(&mut self, name: &str, value: &impl JsonValue) {
         if !self.empty {
             self.out.push(b',');
@@ -35,13 +35,12 @@ impl<'a> ObjectWriter<'a> {
     }
 }
 
-/// A number.
 pub(crate) fn write_integer(out: &mut Vec<u8>, value: i64) {
     // Writing to a Vec cannot fail.
     let _ = write!(out, "{value}");
 }
 
-/// A string with what JSON wants escaped.
+/// Writes a string with JSON escapes.
 pub(crate) fn write_text(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     let mut rest = text.as_bytes();

@@ -8,7 +8,7 @@ use crate::structs::sample::Sample as _;
 
 proptest! {
     #[test]
-    fn a_split_message_is_delivered_as_it_was(seed in any::<u64>()) {
+    fn split_message_is_delivered_unchanged(seed in any::<u64>()) {
         let mut message = TimMessage::from_seed(seed);
         message.to_list = None;
         let (body, stamp) = MessageBody::split(message.clone());
@@ -21,7 +21,7 @@ proptest! {
     }
 
     #[test]
-    fn a_list_is_delivered_as_its_messages_were(seeds in prop::collection::vec(any::<u64>(), 0..20), id: Option<i64>) {
+    fn message_list_is_delivered_unchanged(seeds in prop::collection::vec(any::<u64>(), 0..20), id: Option<i64>) {
         let messages: Vec<_> = seeds
             .into_iter()
             .map(|seed| TimMessage { to_list: None, ..TimMessage::from_seed(seed) })

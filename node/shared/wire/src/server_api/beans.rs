@@ -1,4 +1,4 @@
-//! The structs of the server API, by section 19.2.
+//! The structs of the server API (section 19.2).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::structs::{Tid, TimRoomBean, TimUserBean};
 use crate::wire_struct::wire_struct;
 
-/// Says that it is there, never what is in it: names, passwords and content stay out of logs.
+/// Implements `Debug` without the fields, so that names, passwords and content stay out of logs.
 macro_rules! closed {
     ($($name:ident),*) => {$(
         impl fmt::Debug for $name {
@@ -21,7 +21,7 @@ macro_rules! closed {
 closed!(AuthBean, AdmToken, AdmMessage, AdmPresence);
 
 wire_struct! {
-    /// Who calls, or who is to be registered.
+    /// The credentials of a caller, or of an account to register.
     pub struct AuthBean {
         /// Login name.
         optional 1 "username" username: String,
@@ -36,11 +36,11 @@ wire_struct! {
     /// The result of a call.
     #[derive(Debug)]
     pub struct AdmAck {
-        /// Whether it was done.
+        /// Whether the call succeeded.
         optional 1 "ok" ok: bool,
-        /// What it answers.
+        /// The command that it responds to.
         optional 2 "timType" tim_type: i8,
-        /// Why not, one of [`crate::ErrorCode`].
+        /// The reason for a failure, one of [`crate::ErrorCode`].
         optional 3 "errcode" errcode: i32,
         /// A number.
         optional 4 "t" t: i64,
@@ -54,15 +54,15 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Whose login token is wanted.
+    /// A request for an account's login token.
     pub struct AdmToken {
         /// Login name or account id, by `admtype`.
         optional 1 "name" name: String,
-        /// Password, where it is to be checked.
+        /// Password, if it is to be checked.
         optional 2 "password" password: String,
         /// Namespace of the name.
         optional 3 "domain" domain: String,
-        /// 0 name and password, 1 name alone, 2 the name is the account id.
+        /// 0: name and password. 1: name alone. 2: the name is the account ID.
         optional 4 "admtype" admtype: i8,
     }
 }
@@ -74,19 +74,19 @@ wire_struct! {
         required 1 "msType" ms_type: i8,
         /// As `TimMessage.odType`.
         required 2 "odType" od_type: i8,
-        /// The caller's own id of it.
+        /// The caller's ID for the message.
         optional 3 "id" id: i64,
         /// Its number in the conversation.
         optional 4 "mid" mid: i64,
         /// Kind of a notice.
         optional 5 "bnType" bn_type: i32,
-        /// Who sent it.
+        /// Sender.
         optional 6 "fromNode" from_node: String,
-        /// Whom it is for.
+        /// Receiver.
         optional 7 "toNode" to_node: String,
         /// Domain of the sender.
         optional 8 "domain" domain: String,
-        /// Which room it is for.
+        /// Target room.
         optional 9 "roomNode" room_node: String,
         /// Bytes of the body.
         optional 10 "dataBinary" data_binary: Bytes,
@@ -115,12 +115,12 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Messages.
+    /// A list of messages.
     #[derive(Debug)]
     pub struct AdmMessageList {
-        /// 0 when they were read.
+        /// 0 on success.
         optional 1 "status" status: i8,
-        /// How many there are.
+        /// The number of messages.
         optional 2 "totalcount" totalcount: i64,
         /// The messages.
         optional 3 "msglist" msglist: Vec<AdmMessage>,
@@ -130,17 +130,17 @@ wire_struct! {
 wire_struct! {
     /// A presence.
     pub struct AdmPresence {
-        /// An id of the caller's own.
+        /// An ID chosen by the caller.
         optional 1 "id" id: i64,
-        /// Whether the account has gone.
+        /// Whether the account has gone offline.
         optional 2 "offline" offline: bool,
-        /// 1 asks for the other's presence, 2 answers, by convention.
+        /// By convention, 1 requests the receiver's presence and 2 responds.
         optional 3 "subStatus" sub_status: i8,
-        /// Whose presence it is.
+        /// Sender.
         optional 4 "fromNode" from_node: String,
-        /// Whom it is for.
+        /// Receiver.
         optional 5 "toNode" to_node: String,
-        /// Whom it is for as well.
+        /// Further receivers.
         optional 6 "toList" to_list: Vec<String>,
         /// For applications.
         optional 7 "show" show: i16,
@@ -165,31 +165,31 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// A change of a profile.
+    /// A profile update.
     #[derive(Debug)]
     pub struct AdmModifyUserInfo {
-        /// Whose.
+        /// The account.
         optional 1 "node" node: String,
-        /// What shall stand in it.
+        /// The new profile fields.
         optional 2 "userbean" userbean: TimUserBean,
     }
 }
 
 wire_struct! {
-    /// A change of a room.
+    /// A room update.
     #[derive(Debug)]
     pub struct AdmRoomBean {
-        /// In whose name.
+        /// The account to act as.
         optional 1 "unode" unode: String,
-        /// Which room.
+        /// The room.
         optional 2 "gnode" gnode: String,
-        /// What shall be said about it.
+        /// The new room details.
         optional 3 "atr" atr: TimRoomBean,
     }
 }
 
 wire_struct! {
-    /// Accounts or rooms.
+    /// A list of accounts or rooms.
     #[derive(Debug)]
     pub struct AdmNodeList {
         /// Their ids.
@@ -198,18 +198,18 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// What is done about a virtual room.
+    /// An operation on a virtual room.
     #[derive(Debug)]
     pub struct AdmVroomBean {
-        /// Whose it is.
+        /// The owner.
         optional 1 "node" node: String,
-        /// 1 makes one.
+        /// 1 creates a virtual room.
         optional 2 "rtype" rtype: i8,
     }
 }
 
 wire_struct! {
-    /// Accounts whose connections shall be looked after.
+    /// The accounts whose connections are to be probed.
     #[derive(Debug)]
     pub struct Nodes {
         /// The accounts.
@@ -218,7 +218,7 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// A message in the name of a connection.
+    /// A message on behalf of a connection.
     #[derive(Debug)]
     pub struct AdmProxyMessage {
         /// The connection.
@@ -229,18 +229,18 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Accounts that are blocked, or no longer.
+    /// A request to block or unblock accounts.
     #[derive(Debug)]
     pub struct AdmSysBlockUser {
         /// The accounts.
         optional 1 "nodelist" nodelist: Vec<String>,
-        /// For so many seconds; a negative number lifts the block.
+        /// Duration in seconds. A negative number lifts the block.
         optional 2 "blocktime" blocktime: i64,
     }
 }
 
 wire_struct! {
-    /// Who is blocked.
+    /// The blocked accounts.
     #[derive(Debug)]
     pub struct AdmSysBlockList {
         /// The Unix second at which each block ends.
@@ -249,12 +249,12 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Which part of those who are online.
+    /// A request for a page of online devices.
     #[derive(Debug)]
     pub struct AdmOnlineUser {
-        /// How many are passed over.
+        /// The number of devices to skip.
         optional 1 "index" index: i64,
-        /// How many are wanted.
+        /// The page size.
         optional 2 "limit" limit: i64,
     }
 }
@@ -265,24 +265,24 @@ wire_struct! {
     pub struct AdmTidList {
         /// Their addresses.
         optional 1 "tidlist" tidlist: Vec<Tid>,
-        /// How many there are in all.
+        /// The total number of online devices.
         optional 2 "size" size: i64,
     }
 }
 
 wire_struct! {
-    /// A subscription, or what it brings.
+    /// A subscription request, or an event of a subscription.
     #[derive(Debug)]
     pub struct AdmSubBean {
-        /// 1: who comes and goes.
+        /// 1: presence events.
         optional 1 "subType" sub_type: i8,
-        /// What it brings, encoded.
+        /// The encoded event.
         optional 2 "bs" bs: Bytes,
     }
 }
 
 wire_struct! {
-    /// Somebody came or went.
+    /// A presence event.
     #[derive(Debug)]
     pub struct AdmSubOnlineBean {
         /// The account.

@@ -14,10 +14,10 @@ use crate::wire_struct::wire_struct;
 use crate::{DecodeError, Encoding, WireStruct};
 
 wire_struct! {
-    /// An account, or a room, and a domain.
+    /// The arguments of a call about one account or room.
     #[derive(Debug)]
     pub struct ByNode {
-        /// In whose name; of `RoomUsers` the room.
+        /// The account to act as. For `RoomUsers`, the room.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
@@ -25,25 +25,25 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// An account about another one, or about a room, with a text.
+    /// The arguments of an account's action on another account or on a room.
     #[derive(Debug)]
     pub struct ToNode {
-        /// In whose name.
+        /// The account to act as.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
         /// The other account, the room or the virtual room.
         optional 3 "tonode" to: String,
-        /// A few words.
+        /// Text for the notice.
         optional 4 "msg" msg: String,
     }
 }
 
 wire_struct! {
-    /// An account about another one in a room.
+    /// The arguments of an account's action on another account in a room.
     #[derive(Debug)]
     pub struct WithRoom {
-        /// In whose name.
+        /// The account to act as.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
@@ -51,7 +51,7 @@ wire_struct! {
         optional 3 "room" room: String,
         /// The other account.
         optional 4 "tonode" to: String,
-        /// A few words.
+        /// Text for the notice.
         optional 5 "msg" msg: String,
     }
 }
@@ -60,11 +60,11 @@ wire_struct! {
     /// A new room.
     #[derive(Debug)]
     pub struct CreateRoom {
-        /// Who founds it.
+        /// The founder.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
-        /// What it is about.
+        /// The topic.
         optional 3 "topic" topic: String,
         /// 1 private, 2 open.
         optional 4 "gtype" gtype: i8,
@@ -72,14 +72,14 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Another password. The Thrift declaration names the positions fromnode, domain, oldpwd, newpwd, but upstream tim and its
-    /// client tssgo both pass them in the order below.
+    /// A password change. The Thrift declaration names the positions fromnode, domain, oldpwd, newpwd, but upstream tim
+    /// and its client tssgo both pass them in the order below.
     pub struct ModifyPwd {
-        /// Whose.
+        /// The account.
         optional 1 "fromnode" node: String,
-        /// The present one.
+        /// The current password.
         optional 2 "oldpwd" oldpwd: String,
-        /// The new one.
+        /// The new password.
         optional 3 "newpwd" newpwd: String,
         /// The domain.
         optional 4 "domain" domain: String,
@@ -93,42 +93,42 @@ impl fmt::Debug for ModifyPwd {
 }
 
 wire_struct! {
-    /// A page of history.
+    /// A request for a page of history.
     #[derive(Debug)]
     pub struct Pull {
-        /// In whose name.
+        /// The account to act as.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
         /// The other account, or the room.
         optional 3 "tonode" to: String,
-        /// Number of the newest message that is wanted; 0: the newest there is.
+        /// The number of the newest message to return; 0 for the latest.
         optional 4 "mid" mid: i64,
-        /// Nothing newer than this, in Unix nanoseconds; 0: no limit.
+        /// Excludes messages after this time, in Unix nanoseconds; 0 for no limit.
         optional 5 "timeseries" timeseries: i64,
-        /// How many at most.
+        /// The maximum number of messages.
         optional 6 "limit" limit: i64,
     }
 }
 
 wire_struct! {
-    /// What waits for an account.
+    /// A request for an account's undelivered messages.
     #[derive(Debug)]
     pub struct OfflineMsg {
-        /// Whose.
+        /// The account.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
-        /// How many at most.
+        /// The maximum number of messages.
         optional 3 "limit" limit: i64,
     }
 }
 
 wire_struct! {
-    /// What shall wait no longer.
+    /// A request to mark messages as delivered.
     #[derive(Debug)]
     pub struct DelOfflineMsg {
-        /// Whose.
+        /// The account.
         optional 1 "fromnode" node: String,
         /// The domain.
         optional 2 "domain" domain: String,
@@ -143,21 +143,22 @@ wire_struct! {
     pub struct VirtualRoomSub {
         /// The connection.
         optional 1 "wsid" wsid: i64,
-        /// Whose it is.
+        /// The connection's account.
         optional 2 "fromnode" node: String,
         /// The domain.
         optional 3 "domain" domain: String,
         /// The virtual room.
         optional 4 "vNode" room: String,
-        /// 1: as raw bytes; else as structs.
+        /// 1 delivers raw bytes. Any other value delivers structs.
         optional 5 "subType" sub_type: i8,
     }
 }
 
-/// Makes [`Call`] from the list of methods: `none`, `one` struct as the only argument, or the arguments as a struct.
+/// Generates [`Call`] from the list of methods. `none` have no arguments, `one` have a struct as their only argument,
+/// and `many` have their arguments described by a struct.
 macro_rules! calls {
     (none: $($none:ident),*; one: $($one:ident($bean:ty)),*; many: $($many:ident($arguments:ty)),* $(;)?) => {
-        /// A call with its arguments; the methods are called as in section 19.2.
+        /// A call with its arguments. The methods are named as in section 19.2.
         #[derive(Debug, Clone, PartialEq)]
         #[allow(missing_docs, reason = "the specification's names, listed beside their arguments")]
         pub enum Call {
@@ -167,7 +168,7 @@ macro_rules! calls {
         }
 
         impl Call {
-            /// The name of the method.
+            /// Returns the method's name.
             #[must_use]
             pub const fn name(&self) -> &'static str {
                 match self {
@@ -177,10 +178,10 @@ macro_rules! calls {
                 }
             }
 
-            /// Reads the arguments of a method; nothing when there is no such method.
+            /// Decodes a method's arguments. Returns `None` for an unknown method.
             ///
             /// # Errors
-            /// When the arguments cannot be read.
+            /// The arguments are malformed.
             pub fn read(name: &str, arguments: &Bytes) -> Result<Option<Self>, DecodeError> {
                 Ok(Some(match name {
                     $(stringify!($none) => Self::$none,)*
@@ -192,7 +193,7 @@ macro_rules! calls {
                 }))
             }
 
-            /// The arguments, encoded.
+            /// Encodes the arguments.
             #[must_use]
             pub fn arguments(&self) -> Bytes {
                 match self {
@@ -233,7 +234,7 @@ calls! {
         VirtualroomDelAuth(WithRoom), VirtualroomSub(VirtualRoomSub), VirtualroomUnSub(VirtualRoomSub);
 }
 
-/// The struct under number 1; an empty one when it is not there.
+/// Decodes the struct in field 1, or returns an empty one if it is absent.
 fn only<T: WireStruct>(arguments: &Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::of_shared(arguments);
     let (mut value, mut previous) = (None, 0);
@@ -248,7 +249,7 @@ fn only<T: WireStruct>(arguments: &Bytes) -> Result<T, DecodeError> {
     Ok(value.unwrap_or_default())
 }
 
-/// A struct as the only field of another one: 1 of arguments, 0 of results.
+/// Encodes a struct as the only field of another: field 1 for arguments, and field 0 for results.
 pub(super) fn wrap(id: i16, value: &impl WireStruct) -> Bytes {
     let mut writer = Writer::new();
     writer.field(0, id, Kind::Struct);
@@ -257,10 +258,10 @@ pub(super) fn wrap(id: i16, value: &impl WireStruct) -> Bytes {
     writer.into_bytes().into()
 }
 
-/// What a result holds.
+/// Decodes the value of a result.
 ///
 /// # Errors
-/// When it cannot be read.
+/// The result is malformed.
 pub fn result<T: WireStruct>(body: &Bytes) -> Result<Option<T>, DecodeError> {
     let mut reader = Reader::of_shared(body);
     match reader.field(0)? {

@@ -1,4 +1,4 @@
-//! What is around the arguments and results of calls.
+//! The Thrift message envelope around arguments and results.
 
 use bytes::Bytes;
 
@@ -17,16 +17,16 @@ const KIND_SHIFT: u32 = 5;
 /// Longest name of a method.
 pub const NAME_BYTES_MAX: usize = 64;
 
-/// What a message is.
+/// The type of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MessageKind {
-    /// A call that is answered.
+    /// A call that expects a reply.
     Call = 1,
-    /// Its answer.
+    /// The reply to a call.
     Reply = 2,
-    /// The answer to a call that could not be made.
+    /// The reply to a call that failed.
     Exception = 3,
-    /// A call that is not answered.
+    /// A call without a reply.
     OneWay = 4,
 }
 
@@ -38,12 +38,12 @@ impl MessageKind {
     }
 }
 
-/// One message: its head, and the struct that follows, still encoded.
+/// One message: its header, and the still encoded struct that follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
-    /// What it is.
+    /// The message type.
     pub kind: MessageKind,
-    /// Answers have that of their call.
+    /// The sequence number. A reply has that of its call.
     pub sequence: u32,
     /// The method.
     pub name: String,
@@ -51,20 +51,20 @@ pub struct Message {
     pub body: Bytes,
 }
 
-/// The head of a message, as far as it is there.
+/// A message's header.
 pub(super) struct Head {
     pub(super) kind: MessageKind,
     pub(super) sequence: u32,
     pub(super) name: (usize, usize),
 }
 
-/// Reads a head; the name is told by its place.
+/// Reads a header. The name is returned as a position in the input.
 pub(super) fn head(reader: &mut Reader<'_>) -> Result<Head, ProtocolError> {
     let (first, second) = (reader.byte()?, reader.byte()?);
     let kind = MessageKind::from_code(second >> KIND_SHIFT);
     let kind = kind.filter(|_| first == PROTOCOL && second & VERSION_MASK == VERSION);
     let kind = kind.ok_or(ProtocolError::Form { first, second })?;
-    // Signed in thrift, and written as its 32 bits.
+    // Signed in Thrift, but written as its 32 raw bits.
     let sequence = (reader.varint()? & u64::from(u32::MAX)) as u32;
     let length = reader.varint()?;
     if length > NAME_BYTES_MAX as u64 {
@@ -82,10 +82,10 @@ pub(super) fn head(reader: &mut Reader<'_>) -> Result<Head, ProtocolError> {
 }
 
 impl Message {
-    /// Reads a whole message.
+    /// Parses a complete message.
     ///
     /// # Errors
-    /// When its head is not that of a message; what is in the struct is not looked at.
+    /// The header is invalid. The struct is not checked.
     pub fn read(bytes: &Bytes) -> Result<Self, ProtocolError> {
         let mut reader = Reader::of_shared(bytes);
         let Head {
@@ -101,7 +101,7 @@ impl Message {
         })
     }
 
-    /// The bytes of the message.
+    /// Encodes the message.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut writer = Writer::with_capacity(self.body.len() + self.name.len() + 8);
@@ -113,13 +113,13 @@ impl Message {
         writer.into_bytes().into()
     }
 
-    /// The answer to a call.
+    /// Returns the reply to this call.
     #[must_use]
     pub fn reply(&self, result: &impl WireStruct) -> Self {
         self.answer(MessageKind::Reply, wrap(0, result))
     }
 
-    /// The answer to a call that could not be made.
+    /// Returns the exception reply to this call.
     #[must_use]
     pub fn exception(&self, kind: ApplicationErrorKind, message: impl Into<String>) -> Self {
         let error = ApplicationError {
@@ -139,24 +139,24 @@ impl Message {
     }
 }
 
-/// Why a call could not be made (`TApplicationException`).
+/// Why a call failed (`TApplicationException`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApplicationErrorKind {
     /// There is no such method.
     UnknownMethod = 1,
-    /// It is not a call.
+    /// The message is not a call.
     InvalidMessageType = 2,
-    /// It was not possible to do it.
+    /// The server could not carry out the call.
     InternalError = 6,
     /// The arguments cannot be read.
     ProtocolError = 7,
 }
 
 wire_struct! {
-    /// The error of thrift itself.
+    /// A Thrift-level error.
     #[derive(Debug)]
     pub struct ApplicationError {
-        /// For people.
+        /// A human-readable description.
         optional 1 "message" message: String,
         /// One of [`ApplicationErrorKind`].
         optional 2 "type" kind: i32,

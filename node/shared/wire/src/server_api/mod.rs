@@ -1,7 +1,7 @@
-//! The server API of tim 2.1 (section 19.2): thrift calls over TCP, in the compact protocol with message envelopes.
+//! The server API of tim 2.1 (section 19.2): Thrift calls over TCP, in the compact protocol with message envelopes.
 //!
-//! There is no framing: where a message ends is known only by reading it, so [`Scanner`] finds the end in bytes that
-//! arrive in pieces, each looked at once. What is whole is read as a [`Message`], whose arguments are a [`Call`].
+//! There is no framing, so only parsing a message finds its end. [`Scanner`] does that incrementally, and examines each
+//! byte once. A complete message is parsed as a [`Message`], whose arguments are a [`Call`].
 //!
 //! ```text
 //! 0x82  type << 5 | 1  sequence number (varint)  name (varint length, bytes)  arguments: a struct
@@ -30,7 +30,7 @@ pub use socket::{SocketFrame, socket_answer, socket_command};
 
 use crate::DecodeError;
 
-/// Why bytes of a connection are no call. Nothing after them can be read.
+/// Why a connection's input is not a valid call. The rest of the stream cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// Not the compact protocol, or another version of it.
@@ -38,22 +38,22 @@ pub enum ProtocolError {
     Form {
         /// The first byte.
         first: u8,
-        /// The second one.
+        /// The second byte.
         second: u8,
     },
-    /// The name of the method is longer than any.
+    /// The method name exceeds the maximum length.
     #[error("the method name is {length} bytes; the limit is {NAME_BYTES_MAX}")]
     Name {
         /// Its length.
         length: u64,
     },
-    /// A message is larger than it may be.
+    /// A message exceeds the size limit.
     #[error("the message exceeds {limit} bytes")]
     TooLarge {
         /// The limit.
         limit: usize,
     },
-    /// What is inside cannot be read.
+    /// The message's content is malformed.
     #[error("{0}")]
     Content(#[from] DecodeError),
 }

@@ -5,34 +5,34 @@ use super::envelope::head;
 use crate::DecodeError;
 use crate::thrift::{DEPTH_MAX, Kind, Reader};
 
-/// Where a message is, structs and lists around the next value included. Every byte is looked at once, whatever the pieces.
+/// The parsing position within a message, including the enclosing structs and lists. Each byte is examined once,
+/// however the input is split.
 #[derive(Debug)]
 pub struct Scanner {
     limit: usize,
-    /// Bytes that were passed.
+    /// Bytes consumed so far.
     position: usize,
     has_head: bool,
     open: Vec<Open>,
 }
 
-/// What has begun and not ended.
+/// A value that has begun but not ended.
 #[derive(Debug)]
 enum Open {
     Struct {
         previous: i16,
     },
-    /// Values of a list or a map, whose kinds alternate.
+    /// The remaining values of a list or map. A map's alternate between the two kinds.
     Values {
         kinds: [Kind; 2],
         left: u64,
     },
-    /// Bytes of a text, a double or the like.
+    /// The remaining bytes of a string, double or similar value.
     Bytes {
         left: u64,
     },
 }
 
-/// Why scanning stops.
 enum Stop {
     More,
     Failed(ProtocolError),
@@ -57,7 +57,7 @@ impl From<ProtocolError> for Stop {
 }
 
 impl Scanner {
-    /// For messages of at most so many bytes.
+    /// Creates a scanner for messages of at most `limit` bytes.
     #[must_use]
     pub const fn new(limit: usize) -> Self {
         Self {
@@ -68,11 +68,11 @@ impl Scanner {
         }
     }
 
-    /// Goes on in the bytes of a message, which are all that have come since its first one; tells its length once it is
-    /// whole, and begins anew behind it then.
+    /// Continues scanning. `bytes` is all input since the start of the current message. Returns the message's length
+    /// once it is complete, and then resets for the next message.
     ///
     /// # Errors
-    /// When they are no message, or a larger one than is allowed.
+    /// The input is not a message, or exceeds the size limit.
     pub fn scan(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         let outcome = self.go_on(bytes);
         let length = match outcome {
@@ -98,7 +98,7 @@ impl Scanner {
             self.begin(Open::Struct { previous: 0 })?;
         }
         while !self.open.is_empty() {
-            // What is cut off is begun anew with the next piece; it has a few bytes at most.
+            // A truncated item is parsed again with the next input. It has only a few bytes.
             let rest = bytes.get(self.position..).unwrap_or_default();
             self.step(rest)?;
         }
@@ -106,7 +106,7 @@ impl Scanner {
     }
 
     fn begin(&mut self, open: Open) -> Result<(), Stop> {
-        // The bytes of a text are no depth of their own.
+        // The bytes of a string do not count as a nesting level.
         if self.open.len() > DEPTH_MAX {
             return Err(Stop::Failed(DecodeError::Depth { limit: DEPTH_MAX }.into()));
         }
@@ -156,7 +156,7 @@ impl Scanner {
     }
 }
 
-/// Reads the beginning of a value: what it opens, if it is not over with that.
+/// Reads the start of a value. Returns its remainder, or `None` if it is complete.
 fn opens(reader: &mut Reader<'_>, kind: Kind, is_element: bool) -> Result<Option<Open>, DecodeError> {
     Ok(match kind {
         // In a field the value is in the header.

@@ -1,20 +1,21 @@
-//! Frames of the administrators' WebSocket (section 19.3): a command byte and a thrift payload, or raw parts between marks.
+//! Frames of the admin WebSocket (section 19.3): a command byte, followed by a Thrift payload or by raw parts with
+//! separators.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::beans::{AdmAck, AdmSubBean, AuthBean};
 use crate::{DecodeError, Encoding, WireStruct};
 
-/// Between the parts of a push.
+/// Separates the parts of a push.
 const MARK: u8 = 0x83;
 
 /// The first byte of a frame.
 pub mod socket_command {
-    /// A sign of life, answered by the same.
+    /// A ping, which the server echoes.
     pub const PING: u8 = 11;
-    /// Who it is; and the answer to whatever is answered.
+    /// Authentication. The server also uses it for all acks.
     pub const AUTH: u8 = 12;
-    /// What it wants to be told of; and what it is told.
+    /// A subscription request, or an event of a subscription.
     pub const SUBSCRIBE: u8 = 13;
     /// Bytes for a virtual room.
     pub const PUSH: u8 = 17;
@@ -23,30 +24,30 @@ pub mod socket_command {
 /// A frame from a console user's program.
 #[derive(Debug, Clone, PartialEq)]
 pub enum SocketFrame {
-    /// A sign of life.
+    /// A ping.
     Ping,
-    /// Who it is.
+    /// The caller's credentials.
     Auth(AuthBean),
-    /// What it wants to be told of.
+    /// A subscription request.
     Subscribe(AdmSubBean),
     /// Bytes for a virtual room.
     Push {
         /// The virtual room.
         room: String,
-        /// In whose name.
+        /// The account to push as.
         from: String,
-        /// What is pushed.
+        /// The data.
         data: Bytes,
     },
-    /// 14 to 16 do nothing; nor does what nobody knows.
+    /// Commands 14 to 16, and unknown commands. They have no effect.
     Other(u8),
 }
 
 impl SocketFrame {
-    /// Reads a frame.
+    /// Parses a frame.
     ///
     /// # Errors
-    /// When it is empty, its payload cannot be read, or a part is missing.
+    /// The frame is empty, its payload is malformed, or a part is missing.
     pub fn read(frame: &Bytes) -> Result<Self, DecodeError> {
         let short = DecodeError::FrameTooShort { length: frame.len() };
         let Some(command) = frame.first() else {
@@ -68,7 +69,7 @@ impl SocketFrame {
         })
     }
 
-    /// Writes a frame.
+    /// Encodes the frame.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         match self {
@@ -90,7 +91,7 @@ impl SocketFrame {
     }
 }
 
-/// The text before the next mark, and what is behind it. Ids have no byte that could be taken for one.
+/// Splits off the text before the next separator. IDs never contain the separator.
 fn part(bytes: &Bytes) -> Option<(String, Bytes)> {
     let end = bytes.iter().position(|byte| *byte == MARK)?;
     let text = std::str::from_utf8(&bytes[..end]).ok()?.to_owned();
@@ -105,7 +106,7 @@ fn framed(command: u8, payload: &impl WireStruct) -> Bytes {
     frame.freeze()
 }
 
-/// An answer.
+/// Encodes an ack.
 #[must_use]
 pub fn socket_answer(ack: &AdmAck) -> Bytes {
     framed(socket_command::AUTH, ack)
@@ -117,7 +118,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn frames_are_as_the_specification_says() {
+    fn socket_frames_match_the_specification() {
         let push = SocketFrame::Push {
             room: "ab".to_owned(),
             from: "c".to_owned(),
@@ -147,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_can_be_read_comes_back(bytes: Vec<u8>) {
+        fn any_parsed_frame_round_trips(bytes: Vec<u8>) {
             if let Ok(frame) = SocketFrame::read(&bytes.into()) {
                 prop_assert_eq!(SocketFrame::read(&frame.to_bytes()), Ok(frame));
             }

@@ -1,4 +1,4 @@
-//! Calls come back from their bytes, whatever the pieces; and the end of a message is where a reader of the whole finds it.
+//! Calls round-trip however their bytes are split, and the scanner finds the same message end as a full parse.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -20,7 +20,7 @@ fn message(call: &Call, sequence: u32) -> Message {
 }
 
 #[test]
-fn a_call_is_written_as_the_specification_says() {
+fn encoded_call_matches_the_specification() {
     let auth = Call::Auth(AuthBean {
         username: Some("root".to_owned()),
         ..AuthBean::default()
@@ -37,7 +37,7 @@ fn a_call_is_written_as_the_specification_says() {
         ok: Some(true),
         ..AdmAck::default()
     });
-    // Number 0 has no short form.
+    // Field 0 has no short form.
     let wanted = [&[0x82, 0x41, 5, 4][..], b"Auth", &[0x0c, 0, 0x11, 0, 0]];
     assert_eq!(reply.to_bytes(), wanted.concat());
     assert_eq!(result::<AdmAck>(&reply.body).unwrap().unwrap().ok, Some(true));
@@ -53,7 +53,7 @@ fn an_unknown_method_is_none() {
 }
 
 #[test]
-fn what_is_no_message_is_refused_at_its_first_bytes() {
+fn invalid_message_is_refused_at_its_first_bytes() {
     for (bytes, wanted) in [
         (&b"GET / HTTP/1.1"[..], "starts with 0x47"),
         (&[0x82, 0x22, 0, 0], "starts with 0x82 0x22"),
@@ -67,7 +67,7 @@ fn what_is_no_message_is_refused_at_its_first_bytes() {
 }
 
 #[test]
-fn size_and_depth_are_limited_before_the_bytes_are_there() {
+fn size_and_depth_limits_apply_before_the_bytes_arrive() {
     let begin = [0x82, 0x21, 0, 1, b'a'];
     let text = [&begin[..], &[0x18, 0xff, 0xff, 0x7f], &[b'x'; 40]].concat();
     assert_eq!(
@@ -93,7 +93,7 @@ fn the_next_message_begins_behind_the_first() {
     assert_eq!(scanner.scan(&both[ping.len()..]), Ok(Some(list.len())));
 }
 
-/// Strange fields of every kind, between and around those of a call.
+/// Returns unknown fields of every kind, to put between and around those of a call.
 fn strange(seed: u8) -> Bytes {
     let mut writer = Writer::new();
     writer.field(0, 1000, Kind::Map);
@@ -129,7 +129,7 @@ fn in_pieces(bytes: &[u8], piece: usize) -> Option<usize> {
 
 proptest! {
     #[test]
-    fn every_call_comes_back_in_any_pieces(seed: u64, sequence: u32, piece in 1_usize..40) {
+    fn every_call_round_trips_for_any_split(seed: u64, sequence: u32, piece in 1_usize..40) {
         for call in Call::samples(&mut StdRng::seed_from_u64(seed)) {
             let bytes = message(&call, sequence).to_bytes();
             let more = [&bytes[..], b"more"].concat();
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn the_end_is_where_a_reader_finds_it(seed: u8, piece in 1_usize..40) {
+    fn scanner_and_reader_agree_on_the_end(seed: u8, piece in 1_usize..40) {
         let body = strange(seed);
         let whole = body.clone();
         let mut reader = Reader::new(&whole);
@@ -153,7 +153,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_comes_is_looked_at_without_harm(bytes: Vec<u8>, piece in 1_usize..20) {
+    fn scanning_arbitrary_bytes_never_panics(bytes: Vec<u8>, piece in 1_usize..20) {
         let bytes = [&[0x82, 0x21, 0, 0][..], &bytes].concat();
         let mut scanner = Scanner::new(LIMIT);
         for end in (1..=bytes.len()).step_by(piece) {

@@ -36,7 +36,7 @@ wire_struct! {
 }
 
 impl TimAck {
-    /// Success.
+    /// Returns a success ack.
     #[must_use]
     pub fn success(command: Command) -> Self {
         Self {
@@ -46,13 +46,13 @@ impl TimAck {
         }
     }
 
-    /// Failure of a known command, with the text of the reference.
+    /// Returns a failure ack for a known command, with upstream tim's text.
     #[must_use]
     pub fn failure(command: Command, code: ErrorCode) -> Self {
         Self::failure_of(command.tim_type(), code.error())
     }
 
-    /// Failure of any command number, also an unknown one.
+    /// Returns a failure ack for any command number, even an unknown one.
     #[must_use]
     pub fn failure_of(tim_type: i8, error: TimError) -> Self {
         Self {

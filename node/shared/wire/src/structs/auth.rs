@@ -1,4 +1,4 @@
-//! Who wants to register or log in.
+//! The credentials for registration and login.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +26,7 @@ wire_struct! {
     }
 }
 
-/// Says what is there, never what it is.
+/// Shows which fields are set, but not their values.
 impl fmt::Debug for TimAuth {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let given = |there: bool| if there { "given" } else { "absent" };

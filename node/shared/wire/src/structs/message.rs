@@ -9,7 +9,7 @@ use super::Tid;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A message; also a revoke, a burn and a notice. Section 10 says who fills in what.
+    /// A message, revoke, burn or notice. Section 10 specifies which side sets each field.
     pub struct TimMessage {
         /// 1 from the system to an account, 2 between two accounts, 3 into a room.
         required 1 "msType" ms_type: i8,
@@ -49,7 +49,7 @@ wire_struct! {
 }
 
 pub mod message_kind {
-    //! `TimMessage.msType`: between whom.
+    //! Values of `TimMessage.msType`: the kind of conversation.
 
     /// From the system to an account.
     pub const SYSTEM: i8 = 1;
@@ -60,22 +60,22 @@ pub mod message_kind {
 }
 
 pub mod operation {
-    //! `TimMessage.odType`: what it does.
+    //! Values of `TimMessage.odType`: the operation.
 
-    /// A message to keep.
+    /// An ordinary, stored message.
     pub const NORMAL: i8 = 1;
-    /// Takes a message back.
+    /// Revokes a message.
     pub const REVOKE: i8 = 2;
     /// Burns a message that was read.
     pub const BURN: i8 = 3;
     /// A notice about roster or rooms.
     pub const BUSINESS: i8 = 4;
-    /// For those who are online, not kept.
+    /// A transient message, which only online sessions receive.
     pub const STREAM: i8 = 5;
     /// The first number that applications may use.
     pub const APPLICATION_FIRST: i8 = 31;
 
-    /// Whether a delivery of it asks for a confirmation (section 9).
+    /// Returns whether a delivery of this operation needs a confirmation (section 9).
     #[must_use]
     pub const fn is_confirmed(operation: i8) -> bool {
         matches!(operation, NORMAL | REVOKE | BURN | BUSINESS) || operation >= APPLICATION_FIRST
@@ -83,7 +83,7 @@ pub mod operation {
 }
 
 impl TimMessage {
-    /// A message to everybody in a room.
+    /// Creates a message to a room.
     #[must_use]
     pub fn to_room(room: impl Into<String>, operation: i8) -> Self {
         Self {
@@ -94,13 +94,13 @@ impl TimMessage {
         }
     }
 
-    /// The room that it is for, if any.
+    /// Returns the target room, if any.
     #[must_use]
     pub fn room_node(&self) -> Option<&str> {
         self.room_tid.as_ref().map(|tid| tid.node.as_str())
     }
 
-    /// A message from account to account.
+    /// Creates a direct message.
     #[must_use]
     pub fn direct(to: impl Into<String>, operation: i8) -> Self {
         Self {
@@ -111,20 +111,20 @@ impl TimMessage {
         }
     }
 
-    /// The account it goes to, if it names one.
+    /// Returns the receiving account, if any.
     #[must_use]
     pub fn to_node(&self) -> Option<&str> {
         self.to_tid.as_ref().map(|tid| tid.node.as_str())
     }
 
-    /// The account it comes from, if it names one.
+    /// Returns the sending account, if any.
     #[must_use]
     pub fn from_node(&self) -> Option<&str> {
         self.from_tid.as_ref().map(|tid| tid.node.as_str())
     }
 }
 
-/// Leaves out who and what: no account and no content may reach a log.
+/// Omits accounts and content, which must not reach a log.
 impl fmt::Debug for TimMessage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter

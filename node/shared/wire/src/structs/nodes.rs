@@ -6,7 +6,7 @@ use super::{TimRoomBean, TimUserBean};
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A query or an update of profiles and rooms, or the answer to a list request.
+    /// A query or update of profiles and rooms, or the response to a list request.
     #[derive(Debug)]
     pub struct TimNodes {
         /// 1 friends, 2 one's rooms, 3 members of a room, 4 profiles, 5 rooms, 6 change one's profile, 7 change a room, 8 blocked

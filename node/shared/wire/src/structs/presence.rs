@@ -1,4 +1,4 @@
-//! Presence: what a device tells others about its user.
+//! Presence: the status that a device publishes about its user.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::Tid;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A presence. Nothing of it is stored.
+    /// A presence update, which is never stored.
     #[derive(Debug)]
     pub struct TimPresence {
         /// Random, filled in by the server.

@@ -32,9 +32,9 @@ pub mod business {
     pub const USER_ROOMS: i32 = 2;
     /// List the members of a room.
     pub const ROOM_USERS: i32 = 3;
-    /// Ask for, or grant, a friendship.
+    /// Send or accept a friend request.
     pub const ADD_ROSTER: i32 = 4;
-    /// Notice only: you are friends now.
+    /// Notice only: the friendship is established.
     pub const FRIEND: i32 = 5;
     /// End a friendship.
     pub const REMOVE_ROSTER: i32 = 6;
@@ -42,23 +42,23 @@ pub mod business {
     pub const BLOCK_ROSTER: i32 = 7;
     /// Create a room.
     pub const NEW_ROOM: i32 = 8;
-    /// Join a room, or ask to.
+    /// Join a room, or request to join.
     pub const ADD_ROOM: i32 = 9;
-    /// Notice only: you are in the room now.
+    /// Notice only: the account has been admitted to the room.
     pub const PASS_ROOM: i32 = 10;
     /// Refuse an applicant.
     pub const REFUSE_ROOM: i32 = 11;
-    /// Take somebody into a room.
+    /// Add an account to a room.
     pub const PULL_ROOM: i32 = 12;
-    /// Put somebody out of a room.
+    /// Remove a member from a room.
     pub const KICK_ROOM: i32 = 13;
-    /// Leave a room for good.
+    /// Leave and block a room.
     pub const BLOCK_ROOM: i32 = 14;
-    /// Ban somebody from a room.
+    /// Ban an account from a room.
     pub const BLOCK_ROOM_MEMBER: i32 = 15;
     /// Leave a room.
     pub const LEAVE_ROOM: i32 = 16;
-    /// End a room.
+    /// Cancel a room.
     pub const CANCEL_ROOM: i32 = 17;
     /// List the accounts one blocks.
     pub const BLOCK_ROSTER_LIST: i32 = 18;
@@ -73,16 +73,16 @@ pub mod business {
 pub mod virtual_room {
     //! `TimReq.rtype` of command 22 (section 16).
 
-    /// Make one.
+    /// Create a virtual room.
     pub const CREATE: i32 = 1;
-    /// End it.
+    /// Remove a virtual room.
     pub const REMOVE: i32 = 2;
-    /// Let an account push.
+    /// Allow an account to push.
     pub const GRANT: i32 = 3;
-    /// Let an account push no more.
+    /// Revoke an account's permission to push.
     pub const WITHDRAW: i32 = 4;
-    /// Get what is pushed.
+    /// Subscribe to a virtual room.
     pub const SUBSCRIBE: i32 = 5;
-    /// Get nothing more.
+    /// Unsubscribe from a virtual room.
     pub const UNSUBSCRIBE: i32 = 6;
 }

@@ -8,7 +8,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::Token;
 
-/// A type of which random values can be made.
+/// A type that can generate random values.
 pub(crate) trait Sample: Sized {
     fn sample(random: &mut StdRng) -> Self;
 

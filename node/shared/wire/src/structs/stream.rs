@@ -22,7 +22,7 @@ wire_struct! {
     }
 }
 
-/// Leaves out who and what: no account and no content may reach a log.
+/// Omits accounts and content, which must not reach a log.
 impl fmt::Debug for TimStream {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter

@@ -1,5 +1,5 @@
-//! Round trips of every struct in both encodings, and what mixing generations needs: unknown fields and
-//! fields of another type change nothing else.
+//! Round trips of every struct in both encodings. Also checks that unknown or mistyped fields leave the others intact,
+//! which mixed client generations rely on.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -47,7 +47,7 @@ fn write_strange_field(writer: &mut Writer, previous: i16, id: i16, shape: u8) {
     }
 }
 
-/// The same struct with strange fields strewn in: unknown numbers, and known numbers with other types.
+/// Returns the struct with extra fields inserted: unknown numbers, and known numbers with other types.
 fn with_strange_fields(payload: &[u8], shape: u8) -> Bytes {
     let mut writer = Writer::new();
     let mut fields = RawFields::new(payload);
@@ -77,7 +77,7 @@ fn survives_strange_fields<T: WireStruct + Sample + PartialEq>(seed: u64, shape:
 
 proptest! {
     #[test]
-    fn every_struct_comes_back_in_both_encodings(seed in any::<u64>()) {
+    fn every_struct_round_trips_in_both_encodings(seed in any::<u64>()) {
         prop_assert!(comes_back::<TimError>(seed));
         prop_assert!(comes_back::<TimAck>(seed));
         prop_assert!(comes_back::<TimReq>(seed));
@@ -93,7 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn strange_fields_change_nothing(seed in any::<u64>(), shape in any::<u8>()) {
+    fn unknown_and_mistyped_fields_are_ignored(seed in any::<u64>(), shape in any::<u8>()) {
         prop_assert!(survives_strange_fields::<TimAck>(seed, shape));
         prop_assert!(survives_strange_fields::<TimReq>(seed, shape));
         prop_assert!(survives_strange_fields::<Tid>(seed, 1));
@@ -202,7 +202,7 @@ fn binaries_share_the_frame() {
 }
 
 #[test]
-fn nothing_secret_or_personal_is_shown() {
+fn debug_output_omits_secrets_and_personal_data() {
     let auth = TimAuth {
         name: Some("alice".to_owned()),
         pwd: Some("wonder".to_owned()),

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// Who. Targets need only `node`; the server fills the rest in for senders.
+    /// The address of an account, device or room. A target needs only `node`. For a sender, the server fills in the
+    /// rest.
     #[derive(Debug)]
     pub struct Tid {
         /// Account id, or room id.
@@ -22,7 +23,7 @@ wire_struct! {
 }
 
 impl Tid {
-    /// An address of just an account or a room.
+    /// Creates an address with only an account or room ID.
     #[must_use]
     pub fn of(node: impl Into<String>) -> Self {
         Self {

@@ -6,8 +6,8 @@ use crate::json::{JsonValue, write_integer, write_text};
 use crate::thrift::{Kind, Reader, ThriftValue, Writer};
 use crate::{DecodeError, LoginToken};
 
-/// What a client sent as its token: a number (2.0 clients), or text (2.1 clients), which may be a decimal
-/// number as well.
+/// A token as a client sent it: a number from tim 2.0 clients, or text from tim 2.1 clients. The text may also be a
+/// decimal number.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Token {
     /// Thrift i64 or JSON number.
@@ -17,7 +17,7 @@ pub enum Token {
 }
 
 impl Token {
-    /// Whether it stands for "no token": 0 or empty text, which some clients send.
+    /// Returns whether it is 0 or empty, which some clients send for "no token".
     #[must_use]
     pub fn is_empty(&self) -> bool {
         match self {
@@ -26,7 +26,7 @@ impl Token {
         }
     }
 
-    /// The token that is meant, when it is one that [`LoginToken`] makes.
+    /// Returns it as a [`LoginToken`], if it is a valid one.
     #[must_use]
     pub fn login_token(&self) -> Option<LoginToken> {
         match self {
@@ -36,7 +36,7 @@ impl Token {
     }
 }
 
-/// A token is a secret: never shown.
+/// Omits the token, which is a secret.
 impl fmt::Debug for Token {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Token(…)")

@@ -1,6 +1,6 @@
 //! The type codes of the compact protocol.
 
-/// What follows a field header, or what a list holds.
+/// The type of a field's value or of a list's elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
@@ -22,9 +22,9 @@ pub enum Kind {
     Binary = 8,
     /// Elements of one kind.
     List = 9,
-    /// As a list.
+    /// Encoded like a list.
     Set = 10,
-    /// Pairs.
+    /// Key-value pairs.
     Map = 11,
     /// Fields up to a stop byte.
     Struct = 12,
@@ -33,7 +33,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind of that code, if it exists.
+    /// Returns the kind with this code, if there is one.
     #[must_use]
     pub const fn from_code(code: u8) -> Option<Self> {
         Some(match code {
@@ -54,7 +54,7 @@ impl Kind {
         })
     }
 
-    /// Its code.
+    /// Returns its code.
     #[must_use]
     pub const fn code(self) -> u8 {
         self as u8

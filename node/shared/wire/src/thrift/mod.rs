@@ -1,8 +1,7 @@
 //! The subset of Apache Thrift's compact protocol that tim uses: a bare struct in a buffer.
 //!
-//! Written for hostile input: no length from the wire is believed before the bytes are there, nesting is
-//! limited, and memory is limited by the payload's length. What is unknown or has another type than
-//! expected is skipped, which is what lets client generations mix.
+//! It is written for hostile input: every length is checked against the remaining bytes, nesting is limited, and memory
+//! is limited by the payload's length. Unknown and mistyped fields are skipped, so that client generations can mix.
 
 mod kind;
 mod raw;
@@ -19,5 +18,5 @@ pub use reader::{FieldHeader, Reader};
 pub(crate) use value::ThriftValue;
 pub use writer::Writer;
 
-/// How deep structs, lists and maps may be inside each other. tim's own structs need four.
+/// Maximum nesting of structs, lists and maps. tim's own structs need four levels.
 pub const DEPTH_MAX: usize = 16;

@@ -1,5 +1,5 @@
-//! Walks over the fields of an encoded struct without decoding their values, so that a stored struct can
-//! be completed by copying.
+//! Iterates over the fields of an encoded struct without decoding their values, so that a stored struct can be
+//! completed by copying.
 
 use super::{FieldHeader, Kind, Reader};
 use crate::DecodeError;
@@ -9,7 +9,7 @@ use crate::DecodeError;
 pub struct RawField<'a> {
     /// The field's number.
     pub id: i16,
-    /// The kind of its value; a bool's value is in here.
+    /// The kind of its value. For a bool, this includes the value.
     pub kind: Kind,
     /// The encoded value.
     pub value: &'a [u8],
@@ -23,7 +23,7 @@ pub struct RawFields<'a> {
 }
 
 impl<'a> RawFields<'a> {
-    /// Walks over an encoded struct.
+    /// Starts at the first field of an encoded struct.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self {
@@ -32,10 +32,10 @@ impl<'a> RawFields<'a> {
         }
     }
 
-    /// The next field, or nothing at the end of the struct.
+    /// Returns the next field, or `None` at the end of the struct.
     ///
     /// # Errors
-    /// When the bytes are not a struct.
+    /// The bytes are not a struct.
     pub fn next_field(&mut self) -> Result<Option<RawField<'a>>, DecodeError> {
         let Some(FieldHeader { id, kind }) = self.reader.field(self.previous)? else {
             return Ok(None);

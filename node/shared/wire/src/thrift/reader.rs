@@ -11,12 +11,12 @@ use crate::element_memory::ElementMemory;
 pub struct FieldHeader {
     /// The field's number in its struct.
     pub id: i16,
-    /// What follows.
+    /// The kind of its value.
     pub kind: Kind,
 }
 
-/// A position in a payload. Every method either moves forward over what it returns or fails; after a
-/// failure the reader is of no further use.
+/// A cursor over a payload. Every method either consumes what it returns or fails. After a failure, the reader is
+/// unusable.
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a [u8],
@@ -49,8 +49,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a shared buffer whose lists and maps were measured when it came in. It may have become shorter since, and
-    /// may have come in the other encoding: by its length it could be refused now.
+    /// Reads a shared buffer without a memory budget, because it was checked on arrival. It may have shrunk since, or
+    /// have arrived in the other encoding, so a budget from its current length could wrongly reject it.
     pub(crate) fn of_measured(bytes: &'a Bytes) -> Self {
         Self {
             element_memory: ElementMemory::unlimited(),
@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// How many bytes were read.
+    /// Returns the number of bytes read.
     #[must_use]
     pub const fn position(&self) -> usize {
         self.position
@@ -77,20 +77,20 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Leaves what was entered last.
+    /// Leaves the innermost struct, list or map.
     pub(crate) fn leave(&mut self) {
         self.depth = self.depth.saturating_sub(1);
     }
 
-    /// Books memory for one element about to be kept.
+    /// Charges the memory of one decoded element.
     pub(crate) fn charge(&mut self, memory: usize) -> Result<(), DecodeError> {
         self.element_memory.charge(memory)
     }
 
-    /// One byte.
+    /// Reads one byte.
     ///
     /// # Errors
-    /// At the end of the payload.
+    /// The payload has ended.
     pub fn byte(&mut self) -> Result<u8, DecodeError> {
         let byte = *self.bytes.get(self.position).ok_or(DecodeError::Truncated {
             position: self.position,
@@ -112,10 +112,10 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// An unsigned LEB128 number.
+    /// Reads an unsigned LEB128 number.
     ///
     /// # Errors
-    /// When it is cut off or longer than 64 bits.
+    /// It is truncated or exceeds 64 bits.
     pub fn varint(&mut self) -> Result<u64, DecodeError> {
         let begin = self.position;
         let mut value = 0_u64;
@@ -133,7 +133,7 @@ impl<'a> Reader<'a> {
         Err(DecodeError::Varint { position: begin })
     }
 
-    /// A zigzag number.
+    /// Reads a zigzag-encoded number.
     ///
     /// # Errors
     /// As [`Self::varint`].
@@ -142,16 +142,16 @@ impl<'a> Reader<'a> {
         Ok((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
     }
 
-    /// A zigzag number that fits a smaller type.
+    /// Reads a zigzag-encoded number into a smaller type.
     ///
     /// # Errors
-    /// As [`Self::varint`], and when it does not fit.
+    /// As [`Self::varint`], or the number does not fit.
     pub fn small<T: TryFrom<i64>>(&mut self) -> Result<T, DecodeError> {
         let begin = self.position;
         T::try_from(self.i64()?).map_err(|_| DecodeError::Varint { position: begin })
     }
 
-    /// A length or count, of items that take at least `bytes_each` bytes: never more than what is left.
+    /// Reads a count of items that take at least `bytes_each` bytes, and checks it against the remaining input.
     fn length(&mut self, bytes_each: usize) -> Result<usize, DecodeError> {
         let begin = self.position;
         let length = self.varint()?;
@@ -170,16 +170,16 @@ impl<'a> Reader<'a> {
             })
     }
 
-    /// Raw bytes with their length in front.
+    /// Reads length-prefixed bytes.
     ///
     /// # Errors
-    /// When the length is more than what is left.
+    /// The length exceeds the remaining input.
     pub fn binary(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = self.length(1)?;
         self.take(length)
     }
 
-    /// Raw bytes to keep: a slice of the shared buffer, or a copy when there is none.
+    /// Reads length-prefixed bytes as a slice of the shared buffer, or as a copy if there is none.
     ///
     /// # Errors
     /// As [`Self::binary`].
@@ -191,19 +191,19 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Text.
+    /// Reads a string.
     ///
     /// # Errors
-    /// As [`Self::binary`], and when it is not UTF-8.
+    /// As [`Self::binary`], or the string is not UTF-8.
     pub fn text(&mut self) -> Result<&'a str, DecodeError> {
         let begin = self.position;
         std::str::from_utf8(self.binary()?).map_err(|_| DecodeError::Text { position: begin })
     }
 
-    /// The header of the field after the one numbered `previous`, or nothing at the end of the struct.
+    /// Reads the header of the field after the one numbered `previous`. Returns `None` at the end of the struct.
     ///
     /// # Errors
-    /// When it is cut off, has an unknown kind, or its number leaves the range of 16 bits.
+    /// The header is truncated, has an unknown kind, or has a number beyond 16 bits.
     pub fn field(&mut self, previous: i16) -> Result<Option<FieldHeader>, DecodeError> {
         let begin = self.position;
         let byte = self.byte()?;
@@ -224,10 +224,10 @@ impl<'a> Reader<'a> {
         Kind::from_code(code).ok_or(DecodeError::Kind { code, position })
     }
 
-    /// The kind and number of a list's elements.
+    /// Reads a list's header: the kind and number of its elements.
     ///
     /// # Errors
-    /// When the list cannot be as long as it says.
+    /// The announced count exceeds the remaining input.
     pub fn list(&mut self) -> Result<(Kind, usize), DecodeError> {
         let begin = self.position;
         let byte = self.byte()?;
@@ -239,10 +239,10 @@ impl<'a> Reader<'a> {
         Ok((kind, count))
     }
 
-    /// The kinds of a map's keys and values, and their number; nothing when it is empty.
+    /// Reads a map's header: the kinds of its keys and values, and their number. Returns `None` for an empty map.
     ///
     /// # Errors
-    /// When the map cannot be as long as it says.
+    /// The announced count exceeds the remaining input.
     pub fn map(&mut self) -> Result<Option<(Kind, Kind, usize)>, DecodeError> {
         let count = self.length(2)?;
         if count == 0 {
@@ -257,10 +257,10 @@ impl<'a> Reader<'a> {
         )))
     }
 
-    /// Moves over the value of a field.
+    /// Skips a field's value.
     ///
     /// # Errors
-    /// When the value is broken: its end would not be known.
+    /// The value is malformed, so its end cannot be found.
     pub fn skip(&mut self, kind: Kind) -> Result<(), DecodeError> {
         match kind {
             Kind::True | Kind::False => Ok(()),
@@ -319,7 +319,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The bytes between two positions of this payload.
+    /// Returns the bytes between two positions of this payload.
     pub(crate) fn between(&self, begin: usize, end: usize) -> &'a [u8] {
         self.bytes.get(begin..end).unwrap_or_default()
     }

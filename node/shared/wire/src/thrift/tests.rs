@@ -1,4 +1,4 @@
-//! Hostile payloads: every announced size is checked against what is there.
+//! Hostile payloads: every announced size is checked against the remaining input.
 
 use bytes::Bytes;
 
@@ -43,7 +43,7 @@ fn numbers_that_are_too_long_are_refused() {
 }
 
 #[test]
-fn unknown_kinds_end_the_reading() {
+fn unknown_kinds_are_an_error() {
     assert_eq!(
         read::<TimAck>(&[0x1e, 0]),
         Err(DecodeError::Kind {
@@ -89,7 +89,7 @@ fn many_tiny_elements_cannot_take_much_memory() {
 }
 
 #[test]
-fn honest_large_lists_are_read() {
+fn legitimate_large_lists_are_read() {
     let nodes = TimNodes {
         nodelist: Some((0..100_000).map(|number| format!("node{number:07}")).collect()),
         ..TimNodes::default()

@@ -1,4 +1,4 @@
-//! How the types of struct fields look in the compact protocol.
+//! The compact-protocol form of each field type.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,20 @@ use crate::wire_struct::WireStruct;
 
 /// A type that can be a field.
 pub(crate) trait ThriftValue: Sized {
-    /// The kind to announce for this value.
+    /// Returns the kind to write for this value.
     fn kind(&self) -> Kind;
 
     /// Whether a field of that kind can be read as this type; if not, it is skipped.
     fn accepts(kind: Kind) -> bool;
 
-    /// Reads a value of an accepted kind. Nothing when what is inside has another type; it is skipped then.
+    /// Reads a value of an accepted kind. If its elements have another type, skips it and returns `None`.
     fn read(reader: &mut Reader<'_>, kind: Kind) -> Result<Option<Self>, DecodeError>;
 
-    /// Writes the value.
     fn write(&self, writer: &mut Writer);
 }
 
-/// A type that can also be in a list or a map. Bools cannot here: they look different there, and tim has none.
+/// A type that can also be an element of a list or map. Bools are excluded: they are encoded differently there, and tim
+/// has no such collections.
 pub(crate) trait ThriftElement: ThriftValue {
     /// The kind of all its values.
     const KIND: Kind;

@@ -9,13 +9,13 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// An empty payload.
+    /// Creates an empty payload.
     #[must_use]
     pub const fn new() -> Self {
         Self { bytes: Vec::new() }
     }
 
-    /// An empty payload with room for `capacity` bytes.
+    /// Creates an empty payload with room for `capacity` bytes.
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         Self {
@@ -23,23 +23,23 @@ impl Writer {
         }
     }
 
-    /// What was written.
+    /// Returns the written bytes.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// One byte.
+    /// Writes one byte.
     pub fn byte(&mut self, byte: u8) {
         self.bytes.push(byte);
     }
 
-    /// Bytes as they are.
+    /// Writes bytes unchanged.
     pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// An unsigned LEB128 number.
+    /// Writes an unsigned LEB128 number.
     pub fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.byte((value & 0x7f) as u8 | 0x80);
@@ -48,18 +48,18 @@ impl Writer {
         self.byte(value as u8);
     }
 
-    /// A zigzag number of any width.
+    /// Writes a zigzag-encoded number of any width.
     pub fn i64(&mut self, value: i64) {
         self.varint(((value << 1) ^ (value >> 63)).cast_unsigned());
     }
 
-    /// Bytes with their length in front.
+    /// Writes length-prefixed bytes.
     pub fn binary(&mut self, bytes: &[u8]) {
         self.varint(bytes.len() as u64);
         self.raw(bytes);
     }
 
-    /// The header of field `id` after the one numbered `previous`.
+    /// Writes the header of field `id` after the one numbered `previous`.
     pub fn field(&mut self, previous: i16, id: i16, kind: Kind) {
         match i32::from(id) - i32::from(previous) {
             delta @ 1..=15 => self.byte((delta as u8) << 4 | kind.code()),
@@ -70,12 +70,12 @@ impl Writer {
         }
     }
 
-    /// The end of a struct.
+    /// Writes the end of a struct.
     pub fn stop(&mut self) {
         self.byte(0);
     }
 
-    /// The beginning of a list.
+    /// Writes a list's header.
     pub fn list(&mut self, kind: Kind, count: usize) {
         if count < 15 {
             self.byte((count as u8) << 4 | kind.code());
@@ -85,7 +85,7 @@ impl Writer {
         }
     }
 
-    /// The beginning of a map.
+    /// Writes a map's header.
     pub fn map(&mut self, key: Kind, value: Kind, count: usize) {
         self.varint(count as u64);
         if count > 0 {

@@ -1,5 +1,6 @@
-//! The structs of the server API and of the administrators' WebSocket (sections 19.2 and 19.3) with all their fields, worked out on
-//! paper as those of [`super::whole_structs`] are: their readers and writers are ours on both sides of every other test.
+//! The structs of the server API and of the admin WebSocket (sections 19.2 and 19.3) with all their fields. Like those
+//! of [`super::whole_structs`], the bytes are derived from the specification, because every other test uses this
+//! crate's codec on both sides.
 
 use super::whole_structs::{binaries, list, texts};
 use super::*;
@@ -167,7 +168,7 @@ fn changes_and_lists() {
 }
 
 #[test]
-fn who_is_online_as_a_socket_is_told() {
+fn presence_event_on_the_admin_socket() {
     let come = AdmSubOnlineBean {
         node: text("a"),
         status: Some(1),

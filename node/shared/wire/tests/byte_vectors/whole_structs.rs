@@ -1,17 +1,18 @@
-//! Every struct with all its fields, as bytes that were worked out on paper from the specification: numbers and types of the
-//! fields are those of section 5, their form is that of section 4. Nothing here was written by our own encoder, so two
-//! fields that change places are found, although they would change them for writer and reader alike.
+//! Every struct with all its fields, as bytes derived from the specification: the field numbers and types of section 5,
+//! in the encoding of section 4. None come from this crate's encoder, so two swapped fields are detected even though
+//! the encoder and decoder would agree on them.
 //!
-//! A line is a field. Its first byte is the distance from the field before (always 1, but once) and the type: 1 true, 2 false,
-//! 3 byte, 4 to 6 numbers of 16, 32 and 64 bits, 8 text or bytes, 9 list, b map, c struct. Then comes the value:
+//! Each line is a field. Its first byte holds the distance from the previous field (1 in all but one case) and the
+//! type: 1 true, 2 false, 3 byte, 4 to 6 integers of 16, 32 and 64 bits, 8 text or bytes, 9 list, b map, c struct. The
+//! value follows:
 //!
-//! * bytes as they are; other numbers doubled, less one when negative (zigzag), seven bits per byte from the lowest, with the
-//!   highest bit set in all but the last;
-//! * texts and bytes behind their length;
-//! * lists behind one byte of count and type, maps behind their count and one byte of both types;
-//! * structs as their fields. 00 ends each.
+//! - a byte as it is, and other integers as zigzag varints: seven bits per byte, lowest first, with the high bit set in
+//!   all but the last;
+//! - text and bytes after their length;
+//! - a list after one byte of count and type, and a map after its count and one byte with both types;
+//! - a struct as its fields, terminated by 00.
 //!
-//! Below the fields is the same in JSON, with the names of section 5, and bytes in base64 as section 6 says.
+//! The JSON form follows the fields, with the names of section 5, and bytes in base64 as in section 6.
 
 use super::*;
 use std::collections::BTreeMap;
@@ -355,7 +356,7 @@ fn lists_and_data() {
         ),
         node: text("node"),
     };
-    // The topic is field 4 of the room, the first that is there.
+    // The topic is field 4 of the room, and the first that is set.
     is_written_as(
         &nodes,
         "15 06
