@@ -1,4 +1,4 @@
-# A cluster with nightly backups, and one backup on request. See docs/how-to/backup-kubernetes.md.
+# A cluster with nightly backups, and one backup on request. See docs/how-to/backup.md.
 # Replace the keys, the bucket and the endpoint with your own. `tim up` skips spec.backup and the TimBackup.
 apiVersion: v1
 kind: Secret
