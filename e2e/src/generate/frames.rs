@@ -325,7 +325,7 @@ const STRUCTS: [(&str, &str, &[Field]); 27] = [
     ),
     (
         "TimMailboxRequest",
-        "The arguments of a [mailbox](mailboxes.md) operation.",
+        "The arguments of a [mailbox](private-contacts.md#mailboxes) operation.",
         TimMailboxRequest::FIELDS,
     ),
     ("TimMailbox", "A page of a mailbox.", TimMailbox::FIELDS),

@@ -1,4 +1,4 @@
-//! The reference model of `docs/clients/mailboxes.md`. Positions and deletions are sets of entries here, not numbers in
+//! The reference model of `docs/clients/private-contacts.md`. Positions and deletions are sets of entries here, not numbers in
 //! logs.
 
 use super::action::{
