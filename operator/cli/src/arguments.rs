@@ -1,4 +1,5 @@
-//! The command line as clap reads it. Help begins with examples; options that every verb has are in [`Global`].
+//! The clap definition of the command line. Help begins with examples. Options shared by all subcommands are in
+//! [`Global`].
 
 mod backup;
 mod bench;
@@ -98,12 +99,12 @@ pub struct Global {
     pub timeout: Option<Duration>,
 }
 
-/// Whether this is `kubectl tim …`, by the name of the program.
+/// Returns whether the binary was invoked as `kubectl tim`.
 pub fn is_kubectl_plugin(program: &str) -> bool {
     file_name(program).starts_with("kubectl-tim")
 }
 
-/// Whether kubectl asks for completions of `kubectl tim …`.
+/// Returns whether kubectl invoked the binary to complete `kubectl tim …`.
 pub fn is_kubectl_completion(program: &str) -> bool {
     file_name(program).starts_with("kubectl_complete-tim")
 }
@@ -112,7 +113,7 @@ fn file_name(program: &str) -> &str {
     program.rsplit('/').next().unwrap_or(program)
 }
 
-/// The description of the whole command line, for help and completion.
+/// Returns the command definition, for help and completion.
 pub fn command() -> clap::Command {
     Arguments::command()
 }
@@ -123,12 +124,12 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn the_description_is_consistent() {
+    fn clap_definition_is_consistent() {
         command().debug_assert();
     }
 
     #[test]
-    fn every_verb_begins_its_help_with_examples() {
+    fn every_subcommand_help_begins_with_examples() {
         let root = command();
         let nested = root.get_subcommands().flat_map(clap::Command::get_subcommands);
         for verb in root.get_subcommands().chain(nested) {
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_of_the_pages_can_be_typed() {
+    fn documented_commands_parse() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut pages = vec![root.join("README.md")];
         let folder = std::fs::read_dir(root.join("docs/how-to")).unwrap();
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_program_name_says_how_it_was_called() {
+    fn binary_name_selects_kubectl_mode() {
         assert!(is_kubectl_plugin("/usr/local/bin/kubectl-tim"));
         assert!(!is_kubectl_plugin("/usr/local/bin/tim"));
         assert!(is_kubectl_completion("kubectl_complete-tim"));

@@ -1,10 +1,11 @@
-//! `tim bench`: measures any server that speaks tim, and checks that nothing is lost, doubled or reordered.
+//! `tim bench`: benchmarks any server that implements the tim protocol, and checks that no message is lost, duplicated
+//! or reordered.
 //!
 //! ```text
 //!   accounts ──▶ load (direct, rooms, idle, ...) ──▶ measured + checker ──▶ report, exit code
 //! ```
 //!
-//! Figures without zero loss, zero duplicates and kept order are no figures: the checker decides the exit code.
+//! Results count only if delivery was correct, so the checker decides the exit code.
 
 mod accounts;
 mod arriving;
@@ -52,30 +53,30 @@ use tim_catalogue::command_line;
 use tim_client::{Address, Options, Server};
 use tim_local::directory::ClusterDirectory;
 
-/// How often a running bench says how far it is.
+/// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What every load needs.
+/// State shared by all workloads.
 struct Bench<'a> {
     arguments: &'a BenchArguments,
     terminal: Terminal,
-    /// All nodes, with whom to trust there.
+    /// The addresses of all nodes, and their TLS trust.
     everywhere: Server,
     addresses: Vec<Address>,
     accounts: BenchAccounts,
     live: Arc<Live>,
-    /// The folder of the local cluster that is measured, if it is one.
+    /// Set if the target is a local cluster.
     folder: Option<ClusterDirectory>,
-    /// Its nodes.
+    /// The nodes of the local cluster.
     nodes: Vec<LocalNode>,
-    /// Processes whose memory and processor time are measured.
+    /// Processes whose memory and CPU time are measured.
     pids: Vec<u32>,
 }
 
-/// Measures.
+/// Runs a benchmark and prints its report.
 ///
 /// # Errors
-/// No server answers, it refuses the accounts, or the checker has found a loss, a duplicate or a reordering (exit 1).
+/// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
@@ -110,7 +111,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
     finish(terminal, global, setting, figures)
 }
 
-/// What was asked for; a storm is compared at a fixed rate, whether or not one was named.
+/// Applies the default rate for the storm workload, which compares its phases at a fixed rate.
 fn with_rate(arguments: &BenchArguments) -> BenchArguments {
     let mut arguments = arguments.clone();
     if arguments.load == BenchLoad::Storm {
@@ -192,8 +193,8 @@ impl<'a> Bench<'a> {
         })
     }
 
-    /// The server with its addresses turned, so that clients spread over the nodes and yet know all of them; and when one
-    /// ends, over the others.
+    /// Returns the addresses rotated for client `number`, so that clients spread evenly over the nodes, and after a
+    /// failure over the remaining ones.
     fn server(&self, number: usize) -> Server {
         let mut server = self.everywhere.clone();
         let nodes = server.addresses.len().max(1);
@@ -205,12 +206,12 @@ impl<'a> Bench<'a> {
         server
     }
 
-    /// What every client is told.
+    /// Sets the options that all clients share.
     fn adjust(&self, options: &mut Options) {
         options.limits.send_timeout = self.arguments.answer_timeout;
     }
 
-    /// Registers that many accounts, unless an earlier run did.
+    /// Registers `count` accounts, unless an earlier run did.
     async fn ensure_accounts(&self, count: usize) -> Outcome<()> {
         let registered = || Live::raise(&self.live.accounts);
         self.accounts
@@ -218,7 +219,7 @@ impl<'a> Bench<'a> {
             .await
     }
 
-    /// One account, logged in for what a load needs beforehand.
+    /// Logs one account in, to set up a workload.
     async fn log_in(&self, number: usize) -> Outcome<LoggedIn> {
         let adjust = |options: &mut Options| {
             self.adjust(options);
@@ -229,24 +230,24 @@ impl<'a> Bench<'a> {
             .await
     }
 
-    /// How many sessions were asked for.
+    /// Returns `--sessions`.
     fn n_sessions(&self) -> usize {
         usize::try_from(self.arguments.sessions).unwrap_or(usize::MAX)
     }
 
-    /// How many messages of one sender may be under way: the pace decides, nothing else.
+    /// Returns a sender's in-flight limit. It is high enough that only the pace limits sending.
     fn in_flight_max(&self) -> usize {
         const WITH_A_RATE: usize = 100_000;
         let window = usize::try_from(self.arguments.window).unwrap_or(usize::MAX);
         self.arguments.rate.map_or(window.max(1), |_| WITH_A_RATE)
     }
 
-    /// Bytes of text in each message.
+    /// Returns `--payload`.
     fn payload_bytes(&self) -> usize {
         usize::try_from(self.arguments.payload).unwrap_or(usize::MAX)
     }
 
-    /// The pace of one of several senders that together keep the rate that was asked for.
+    /// Returns the pace of one of `senders` senders, which share the requested rate.
     fn pace(&self, sender: usize, senders: usize, start: Instant) -> Pace {
         let (rate, window) = (self.arguments.rate, self.arguments.window);
         Pace::new(rate, window, sender, senders, start)

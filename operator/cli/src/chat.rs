@@ -1,8 +1,8 @@
-//! `tim chat`: a person at a terminal, or a script at a pipe, talks to somebody.
+//! `tim chat`: a chat client for a terminal or a pipe.
 //!
-//! Lines typed are messages; the state of each is shown as it changes: sent, then stored with its number. What the other
-//! side writes is printed as it comes, what waited while nobody was here first. A line that begins with a slash is a
-//! command (`/help` lists them). The connection is kept through the end of a node, visibly.
+//! Each input line is a message, and its state is shown as it changes: sent, then stored with its number. Incoming
+//! messages are printed as they arrive, offline messages first. A line that begins with a slash is a command (`/help`
+//! lists them). The client fails over if its node stops, and reports that.
 
 mod accounts;
 mod command;
@@ -33,12 +33,12 @@ use tim_client::Server;
 use tim_client::network::is_meant_as_address;
 use tim_client::private::is_invitation;
 
-/// Where to talk, and where passwords are kept.
+/// The server, and the source of passwords.
 struct Place {
     server: Server,
-    /// Where the passwords of accounts made here are; nothing for servers elsewhere.
+    /// The local cluster's file of generated passwords; `None` for other servers.
     accounts: Option<PathBuf>,
-    /// The password that was given, of the account that talks.
+    /// The password that the user supplied.
     password: Option<String>,
     /// The name of a local cluster.
     cluster: Option<String>,
@@ -46,7 +46,7 @@ struct Place {
 }
 
 impl Place {
-    /// The file with the accounts that this program has made, and which server's they are where it serves several.
+    /// Returns the file of generated passwords, and the server's key in it if the file serves several.
     fn accounts_file(&self) -> (PathBuf, String) {
         if let Some(file) = &self.accounts {
             return (file.clone(), String::new());
@@ -59,7 +59,7 @@ impl Place {
         )
     }
 
-    /// The directory with an account's keys and archive for this server.
+    /// Returns the directory with an account's keys and archive for this server.
     fn account_directory(&self, name: &str) -> PathBuf {
         let (file, server) = self.accounts_file();
         file.with_extension("d")
@@ -68,7 +68,7 @@ impl Place {
     }
 }
 
-/// The directory with the passwords and keys for servers that are not local clusters.
+/// Returns the directory with the passwords and keys for servers that are not local clusters.
 fn data_directory() -> PathBuf {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let data = std::env::var_os("XDG_DATA_HOME").map_or_else(|| home.join(".local/share"), PathBuf::from);
@@ -84,7 +84,7 @@ fn file_name(name: &str) -> String {
 /// Chats until the input ends.
 ///
 /// # Errors
-/// No server answers, or it refuses the account.
+/// No server responds, or the server refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
     // A private invitation is a secret, and must not reach the server as an account's name.
     if arguments.private || arguments.peer.as_deref().is_some_and(is_invitation) {
@@ -127,7 +127,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
     })
 }
 
-/// How a chat that ended ends the command.
+/// Converts the reason for a closed connection to the command's outcome.
 fn ended(reason: &tim_client::CloseReason) -> Outcome {
     match reason {
         tim_client::CloseReason::ByApplication => Ok(Exit::Done),

@@ -1,28 +1,27 @@
-//! What the command line says to the shell. The meanings are a promise to scripts (`tim help exit-codes`).
+//! Exit codes. Scripts depend on their meanings (`tim help exit-codes`).
 
 use std::process::ExitCode;
 
 /// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Done, or healthy.
+    /// Success, or a healthy cluster.
     Done,
-    /// It failed.
     Failed,
-    /// The command line cannot be carried out as written; nothing was contacted.
+    /// The command line is invalid. Nothing was contacted.
     Usage,
-    /// It answered, but the cluster is not healthy or a check failed.
+    /// The cluster responded but is not healthy, or a check failed.
     Unhealthy,
-    /// The time given with `--timeout` ran out.
+    /// `--timeout` expired.
     TimedOut,
-    /// A safety rule refused it.
+    /// A safety check refused the command.
     Refused,
     /// Interrupted by Ctrl-C.
     Interrupted,
 }
 
 impl Exit {
-    /// All of them, in the order of their numbers.
+    /// All exit codes, in numerical order.
     pub const ALL: [Self; 7] = [
         Self::Done,
         Self::Failed,
@@ -33,7 +32,6 @@ impl Exit {
         Self::Interrupted,
     ];
 
-    /// The number the shell sees.
     pub fn code(self) -> u8 {
         match self {
             Self::Done => 0,
@@ -46,7 +44,7 @@ impl Exit {
         }
     }
 
-    /// What it means, for `tim help exit-codes`.
+    /// Returns the description for `tim help exit-codes`.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Done => "success, or the cluster is healthy",

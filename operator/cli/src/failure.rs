@@ -1,10 +1,10 @@
-//! A command that did not succeed: a catalogue code, what was observed, and the exit code.
+//! The error type of commands.
 
 use crate::exit::Exit;
 use std::fmt;
 use tim_catalogue::{Cause, Report, command_line};
 
-/// Why a command did not succeed.
+/// A failed command: an error code, the details and the exit code.
 #[derive(Debug)]
 pub struct Failure {
     exit: Exit,
@@ -16,12 +16,12 @@ pub struct Failure {
 pub type Outcome<T = Exit> = Result<T, Failure>;
 
 impl Failure {
-    /// A failure (exit code 1) with that cause.
+    /// Creates a failure with exit code 1.
     pub fn new(cause: &'static Cause, observed: impl Into<String>) -> Self {
         Self::from_report(Report::new(cause, observed))
     }
 
-    /// A failure (exit code 1) that somebody else has described.
+    /// Creates a failure with exit code 1 from a report.
     pub fn from_report(report: Report) -> Self {
         Self {
             exit: Exit::Failed,
@@ -30,43 +30,42 @@ impl Failure {
         }
     }
 
-    /// A command line that cannot be carried out as written.
+    /// Creates a usage error.
     pub fn usage(observed: impl Into<String>) -> Self {
         Self::new(&command_line::USAGE, observed).exit(Exit::Usage)
     }
 
-    /// A cause nobody foresaw, with its chain of sources.
+    /// Wraps an unexpected error, with its chain of sources.
     pub fn unexpected(error: &(dyn std::error::Error + 'static)) -> Self {
         Self::new(&command_line::UNEXPECTED, chain(error))
     }
 
-    /// Another exit code.
+    /// Replaces the exit code.
     #[must_use]
     pub fn exit(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
     }
 
-    /// A remedy for the case at hand.
+    /// Replaces the catalogue's generic remedy.
     #[must_use]
     pub fn remedy(mut self, remedy: impl Into<String>) -> Self {
         self.report = self.report.with_remedy(remedy);
         self
     }
 
-    /// A further line, below the first.
+    /// Appends a line below the message.
     #[must_use]
     pub fn detail(mut self, line: impl Into<String>) -> Self {
         self.details.push(line.into());
         self
     }
 
-    /// How the command ends.
     pub fn exit_code(&self) -> Exit {
         self.exit
     }
 
-    /// The code of the catalogue.
+    /// Returns the error code.
     pub fn code(&self) -> &'static str {
         self.report.cause().code
     }
@@ -84,7 +83,7 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// One sentence per layer, root last; a layer that repeats the one below it is left out.
+/// Formats an error and its sources, root cause last. Text that one layer repeats from the next appears once.
 pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

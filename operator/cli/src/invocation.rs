@@ -10,7 +10,7 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// The invocation of this process.
+    /// Returns the invocation of this process.
     pub fn of(global: &Global, kubectl_plugin: bool) -> Self {
         let program = if kubectl_plugin {
             "kubectl tim"
@@ -45,7 +45,7 @@ impl Invocation {
         }
     }
 
-    /// The complete command line for these arguments.
+    /// Returns the complete command line for these arguments.
     pub fn command(&self, arguments: &str) -> String {
         format!("{} {arguments}{}", self.program, self.options)
     }

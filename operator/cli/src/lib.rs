@@ -1,8 +1,8 @@
-//! The command line `tim`, also installed as `kubectl-tim`: the front door for people and scripts.
+//! The `tim` CLI, also installed as `kubectl-tim`.
 //!
-//! Results go to standard output, everything else to standard error. What a verb acts on is a target: the clusters of a
-//! directory on this machine, or those of a namespace on Kubernetes. This is a library so that references (verbs, JSON
-//! Schemas) are generated from the code itself; the binary only calls [`main`].
+//! Results go to standard output, everything else to standard error. Subcommands act on a target: the clusters of a
+//! local directory, or those of a Kubernetes namespace. This is a library so that the command reference and JSON
+//! Schemas can be generated from it; the binary only calls [`main`].
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -31,7 +31,7 @@ use failure::{Failure, Outcome};
 use std::process::ExitCode;
 use terminal::{ColourChoice, Surroundings, Terminal};
 
-/// Reads the command line of this process, does what it says, and gives the exit code.
+/// Parses the process's arguments, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
     let surroundings = Surroundings::of_process();
     let program = std::env::args().next().unwrap_or_default();
@@ -58,7 +58,7 @@ fn finish(terminal: &Terminal, outcome: Outcome) -> ExitCode {
     }
 }
 
-/// Help and version are answers; everything else that clap returns is a command line that cannot be carried out.
+/// Prints help or the version, or converts any other clap error to a usage error.
 fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         terminal.result(error.to_string().trim_end());
@@ -80,11 +80,11 @@ fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
     Err(failure)
 }
 
-/// A verb, option or value that does not exist, and the nearest one that does.
+/// Returns an unknown subcommand, option or value, and the closest known one.
 fn misspelt(error: &clap::Error) -> Option<(String, String)> {
     let word = |kind| match error.get(kind)? {
         ContextValue::String(word) => Some(word.clone()),
-        // The nearest comes last.
+        // clap lists the closest match last.
         ContextValue::Strings(words) => words.last().cloned(),
         _ => None,
     };
@@ -114,12 +114,12 @@ fn run(terminal: &Terminal, arguments: Arguments) -> Outcome {
     }
 }
 
-/// Verbs that reach processes or networks; Ctrl-C ends all but `tim up`, which stops its cluster first.
+/// Runs a subcommand that needs the async runtime. Ctrl-C aborts it, except that `tim up` first stops its cluster.
 fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outcome {
     let program = std::env::args().next().unwrap_or_default();
     let plugin = arguments::is_kubectl_plugin(&program);
     target::refuse_kubernetes(global, plugin, &verb)?;
-    // A second provider is refused, and there is none: the result says only that it was installed before.
+    // Fails only if a provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -134,7 +134,7 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
             _ = tokio::signal::ctrl_c() => Ok(Exit::Interrupted),
         }
     });
-    // Blocking reads of a terminal never end by themselves.
+    // Do not wait for blocking terminal reads, which may never return.
     runtime.shutdown_background();
     outcome
 }
@@ -184,7 +184,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,
         Verb::Bench(bench) => Box::pin(bench::run(terminal, global, &bench)).await,
-        // Those that need no runtime were carried out before.
+        // The subcommands that need no runtime have been handled earlier.
         Verb::Up(_)
         | Verb::Explain(_)
         | Verb::Version

@@ -1,4 +1,4 @@
-//! The forms of a result: a table for people, documents for programs.
+//! Output formats: tables for humans, documents for scripts.
 
 use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
@@ -21,7 +21,7 @@ pub enum OutputFormat {
 }
 
 impl OutputFormat {
-    /// Whether a program reads it.
+    /// Returns whether the format is machine-readable.
     pub fn is_document(self) -> bool {
         matches!(self, Self::Json | Self::Yaml)
     }
@@ -32,7 +32,7 @@ impl OutputFormat {
 /// # Errors
 /// None in practice: the documents are plain data.
 pub fn write_document(terminal: &Terminal, format: OutputFormat, document: &impl Serialize) -> Outcome<()> {
-    // Where only ASCII can be shown JSON is written, which is YAML too and has escapes for the rest.
+    // On an ASCII-only terminal, write JSON instead: it is valid YAML and can escape other characters.
     let yaml = format == OutputFormat::Yaml && terminal.unicode();
     let text = if yaml {
         serde_yaml::to_string(document).map_err(|error| Failure::unexpected(&error))?

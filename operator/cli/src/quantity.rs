@@ -1,4 +1,4 @@
-//! Numbers as people read them: durations, bytes, counts.
+//! Formats and parses human-readable durations, sizes and counts.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ pub fn milliseconds(value: f64) -> String {
 /// Parses a duration such as `250ms`, `1.5s`, `5m` or `1h30m`.
 ///
 /// # Errors
-/// The forms that are understood.
+/// The text is invalid. The message lists the accepted forms.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let parsed = jiff::fmt::friendly::SpanParser::new().parse_unsigned_duration(text);
     parsed
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_read_well() {
+    fn quantities_are_formatted_for_humans() {
         assert_eq!(long_duration(41), "41s");
         assert_eq!(long_duration(6 * 86_400 + 2 * 3_600), "6d 2h");
         assert_eq!(short_duration(Duration::from_millis(20)), "0.02 s");
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_read_with_their_unit_only() {
+    fn duration_requires_a_unit() {
         for (text, milliseconds) in [
             ("0s", 0),
             ("250ms", 250),

@@ -1,4 +1,4 @@
-//! Asking before something is destroyed or moved: the name is typed on a terminal, else `--yes` is needed.
+//! Confirmation before data is deleted or moved: the user types the cluster's name, or passes `--yes`.
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -6,10 +6,10 @@ use crate::terminal::Terminal;
 use std::io::BufRead;
 use tim_catalogue::command_line;
 
-/// Asks for the cluster's name.
+/// Prompts for the cluster's name, unless `yes` is set.
 ///
 /// # Errors
-/// Nobody can be asked, or something else was typed. Nothing was changed.
+/// There is no terminal, or the name does not match. Nothing was changed.
 pub fn confirm(terminal: &Terminal, cluster: &str, yes: bool) -> Outcome<()> {
     if yes {
         return Ok(());

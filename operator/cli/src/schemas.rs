@@ -10,7 +10,7 @@ use crate::verbs::url::UrlDocument;
 use crate::verbs::version::VersionDocument;
 use schemars::Schema;
 
-/// Every schema with the name of its file.
+/// Returns every schema with its file name.
 pub fn all() -> Vec<(&'static str, Schema)> {
     vec![
         ("accounts.schema.json", schemars::schema_for!(AccountsDocument)),
@@ -27,7 +27,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
     ]
 }
 
-/// The text of a schema's file.
+/// Returns the content of a schema's file.
 ///
 /// # Errors
 /// None in practice: schemas are plain data.
@@ -42,7 +42,7 @@ mod tests {
 
     /// With `TIM_WRITE_SCHEMAS=1` the files are written instead of compared.
     #[test]
-    fn the_committed_schemas_are_those_of_the_code() {
+    fn committed_schemas_are_current() {
         let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/schemas");
         for (name, schema) in all() {
             let (path, wanted) = (folder.join(name), text(&schema).unwrap());

@@ -1,4 +1,4 @@
-//! Servers that clients connect to: their addresses, and whom to trust there.
+//! Resolves the addresses and TLS trust with which clients connect to a server.
 
 mod known;
 
@@ -18,26 +18,23 @@ use tim_local::directory::ClusterDirectory;
 use tim_local::view::{self, ClusterView};
 use tim_plan::trust::{AUTHORITY_FILE, LISTENER_CERTIFICATE_FILE};
 
-/// How long a node may take to say where it is.
+/// Timeout of a node's status request.
 const LOOK_MAX: Duration = Duration::from_secs(2);
 
-/// A local cluster, as clients reach it.
+/// The connection details of a local cluster.
 pub struct LocalServer {
-    /// Its name.
     pub cluster: String,
-    /// Its folder.
     pub folder: ClusterDirectory,
-    /// What runs of it.
     pub seen: ClusterView,
     /// Its running nodes, in random order, so that clients spread.
     pub addresses: Vec<Address>,
 }
 
 impl LocalServer {
-    /// Looks where the nodes of a cluster are; the name may be left out where there is one.
+    /// Finds a cluster's running nodes. The name is optional if there is only one cluster.
     ///
     /// # Errors
-    /// There is no such cluster, or no node of it runs.
+    /// There is no such cluster, or none of its nodes is running.
     pub async fn find(global: &Global, cluster: Option<&str>) -> Outcome<Self> {
         let target = LocalTarget::open(global)?;
         let cluster = find_cluster(&target, cluster).await?;
@@ -81,10 +78,10 @@ impl LocalServer {
         Ok(shared)
     }
 
-    /// With trust in the authorities of a file, or else in the cluster's own and the certificate that its nodes show.
+    /// Returns the server, trusting the CAs in a file, or else the cluster's CA and its listener certificate.
     ///
     /// # Errors
-    /// The file cannot be used.
+    /// The file is unusable.
     pub fn trusting(&self, authorities: Option<&Path>) -> Outcome<Server> {
         let own = self.folder.tls().join(AUTHORITY_FILE);
         let server = trusting(self.addresses.clone(), Some(authorities.unwrap_or(&own)))?;
@@ -99,11 +96,11 @@ impl LocalServer {
     }
 }
 
-/// Trust in the certificate that others have issued for a listener of a local cluster, and in the cluster's own authority;
-/// nothing where there is no such certificate.
+/// Returns a TLS configuration that trusts a local listener's externally issued certificate and the cluster's CA.
+/// Returns `None` if there is no such certificate.
 ///
 /// # Errors
-/// The files cannot be used.
+/// The files are unusable.
 pub fn trusting_shown(
     folder: &ClusterDirectory,
     listener: ListenerName,
@@ -120,15 +117,15 @@ pub fn trusting_shown(
     Ok(Some(known))
 }
 
-/// A server at addresses that were given, with trust in the authorities of a file, or else in those of this system.
+/// Returns the server at `urls`, trusting the CAs in a file, or else the system's.
 ///
 /// # Errors
-/// One of them is no address, or needs TLS and there is nobody to trust; or the file cannot be used.
+/// A URL is invalid, a URL needs TLS and no CA is available, or the file is unusable.
 pub fn elsewhere(urls: &[String], authorities: Option<&Path>) -> Outcome<Server> {
     trusting(addresses(urls)?, authorities)
 }
 
-/// The address of something that a node serves over HTTP on the port of its clients.
+/// Returns the HTTP URL of `path` on a node's client port.
 pub fn http_address(address: &Address, path: &str) -> String {
     let scheme = if address.tls() { "https" } else { "http" };
     let host = match address.host() {
@@ -138,7 +135,7 @@ pub fn http_address(address: &Address, path: &str) -> String {
     format!("{scheme}://{host}:{}{}{path}", address.port(), address.prefix())
 }
 
-/// The chat page of a node, unless it is switched off there.
+/// Returns the URL of a node's chat page, which may be disabled.
 pub fn chat_page(address: &Address) -> String {
     http_address(address, "/chat")
 }
@@ -187,7 +184,7 @@ fn trusting_file(server: Server, file: &Path) -> Outcome<Server> {
     server.trusting(&pem).map_err(|error| refused(error.to_string()))
 }
 
-/// Trust in the authorities that browsers on this machine trust, too.
+/// Returns a TLS configuration that trusts the system's CAs.
 fn trusting_this_system() -> Result<Arc<ClientConfig>, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
@@ -203,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn encrypted_addresses_need_somebody_to_trust_and_this_system_knows_some() {
+    fn tls_url_falls_back_to_system_cas() {
         let at = |url: &str, file: Option<&str>| elsewhere(&[url.to_owned()], file.map(Path::new));
         assert!(at("ws://a:1", None).unwrap().tls.is_none());
         match at("wss://a:1", None) {

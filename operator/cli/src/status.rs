@@ -1,7 +1,7 @@
-//! What `tim status` knows, judges and shows; the same for a laptop and for Kubernetes.
+//! The model behind `tim status`, for both local and Kubernetes clusters.
 //!
-//! A target gathers an [`Observation`]; [`verdict::judge`] says what it means, from what was observed and never from an
-//! earlier phase; [`document`] is what programs get and [`screen`] what people see.
+//! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an earlier
+//! phase. [`document`] is the machine-readable output, and [`screen`] the text.
 
 pub mod data_centers;
 pub mod document;

@@ -1,17 +1,14 @@
-//! Tables as `kubectl` prints them: upper-case headings, two spaces between columns, no lines drawn.
+//! Tables in the style of `kubectl`: upper-case headings, two spaces between columns, no borders.
 
 use crate::terminal::{Colour, Painted, width};
 
-/// How a column is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Align {
-    /// Words.
     Left,
-    /// Numbers.
     Right,
 }
 
-/// No line is wider than this, whatever the terminal.
+/// Maximum line width, regardless of the terminal.
 pub const WIDTH_MAX: usize = 110;
 
 /// A table that is built row by row.
@@ -22,7 +19,6 @@ pub struct Table {
 }
 
 impl Table {
-    /// A table with those columns.
     pub fn new(headings: &[(&'static str, Align)]) -> Self {
         Self {
             headings: headings.to_vec(),
@@ -30,14 +26,14 @@ impl Table {
         }
     }
 
-    /// Adds a row; cells that are missing are empty.
+    /// Adds a row. Missing cells are empty.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut cells: Vec<String> = cells.into_iter().collect();
         cells.resize(self.headings.len(), String::new());
         self.rows.push(cells);
     }
 
-    /// The lines, each at most [`WIDTH_MAX`] wide: where the last column would go beyond, its text goes on below.
+    /// Renders the table. The last column wraps, so that no line exceeds [`WIDTH_MAX`].
     pub fn lines(&self) -> Vec<String> {
         let widths: Vec<usize> = self
             .headings
@@ -63,7 +59,7 @@ impl Table {
             .collect()
     }
 
-    /// A row: one line, and more where its last cell needs them.
+    /// Renders a row, with further lines if its last cell wraps.
     fn row_lines(&self, cells: &[String], widths: &[usize]) -> Vec<String> {
         let mut line = String::new();
         let mut used = 0;
@@ -96,14 +92,14 @@ impl Table {
     }
 }
 
-/// The text as it is, or in several lines of at most so many columns. Marks of colour are left out of those: half of a pair would
-/// colour the rest of the line.
+/// Wraps the text to `columns` if needed. Wrapped text loses its colour marks, since a split pair would colour the rest
+/// of the line.
 fn folded(text: &str, columns: usize) -> Vec<String> {
     if width(text) <= columns {
         return vec![text.to_owned()];
     }
     let lines = wrap(&plain(text), columns);
-    // A word may be longer than a line: an address, a path.
+    // A single word, such as an address or path, may be longer than a line.
     lines.iter().map(|line| cut(line, columns)).collect()
 }
 
@@ -112,7 +108,7 @@ fn plain(text: &str) -> String {
     text.chars().filter(is_shown).collect()
 }
 
-/// The text, ended by an ellipsis where it is longer than `columns`.
+/// Truncates the text to `columns`, with an ellipsis.
 pub fn cut(text: &str, columns: usize) -> String {
     if width(text) <= columns {
         return text.to_owned();
@@ -122,7 +118,7 @@ pub fn cut(text: &str, columns: usize) -> String {
     shown
 }
 
-/// The text in lines of at most `columns`, broken between words.
+/// Wraps the text to `columns` at word boundaries.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
@@ -146,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stand_right_and_words_left() {
+    fn numbers_align_right_and_text_left() {
         let mut table = Table::new(&[
             ("NODE", Align::Left),
             ("SESSIONS", Align::Right),
@@ -160,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_note_goes_on_below_and_no_line_is_wider_than_the_limit() {
+    fn long_last_cell_wraps_within_width_limit() {
         let mut table = Table::new(&[("NODE", Align::Left), ("NOTE", Align::Left)]);
         let note = "very long ".repeat(20);
         let address = "x".repeat(200);
@@ -182,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn colour_takes_no_room() {
+    fn colour_marks_have_no_width() {
         let mut table = Table::new(&[("STATE", Align::Left), ("X", Align::Left)]);
         table.row([Painted::new("ok", Colour::Good).to_string(), "1".into()]);
         assert_eq!(width(&table.lines()[1]), "ok     1".len());

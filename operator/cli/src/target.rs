@@ -1,6 +1,6 @@
-//! What a verb acts on: the clusters of a directory on this machine, or those of a namespace on Kubernetes.
+//! The target of a subcommand: the clusters of a local directory, or those of a Kubernetes namespace.
 //!
-//! A name, directory or context that does not exist is an error that lists those that do; there is never a default for it.
+//! An unknown name, directory or context is an error that lists the known ones. It never falls back to a default.
 
 mod admin_status;
 mod kubernetes;
@@ -41,7 +41,6 @@ pub struct Estimate {
 
 /// A cluster and its keys.
 pub struct ClusterKeys {
-    /// The object.
     pub cluster: TimCluster,
     /// The text of its storage key, if that exists.
     pub storage_key: Option<Vec<u8>>,
@@ -49,14 +48,14 @@ pub struct ClusterKeys {
     pub shared: Option<Secret>,
 }
 
-/// Clusters somewhere.
+/// A set of clusters: a local directory or a Kubernetes namespace.
 #[async_trait]
 pub trait Target: Send + Sync {
-    /// The cluster in words, for people to see what they act on.
+    /// Describes the cluster and its location, so that users see what a command acts on.
     fn describe(&self, cluster: &str) -> String;
-    /// Names of all clusters.
+    /// Returns the names of all clusters.
     async fn clusters(&self) -> Outcome<Vec<String>>;
-    /// The cluster as it is now.
+    /// Takes a snapshot of the cluster.
     async fn observe(&self, cluster: &str) -> Outcome<Observation>;
     /// Reads the cluster's keys.
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys>;
@@ -66,11 +65,11 @@ pub trait Target: Send + Sync {
     async fn request_storage_key(&self, cluster: &str, generation: Option<u32>) -> Outcome<()>;
     /// Reads the cluster's federation key file.
     async fn cluster_key(&self, cluster: &str) -> Outcome<Option<Vec<u8>>>;
-    /// Replaces that file, unless it is no longer `old`. Returns whether it did.
+    /// Replaces that file if its content is still `old`. Returns whether it did.
     async fn replace_cluster_key(&self, cluster: &str, old: &[u8], new: &[u8]) -> Outcome<bool>;
-    /// Refuses if nobody would carry a change out.
+    /// Fails if a local cluster has no supervisor to apply a change.
     async fn check_changeable(&self, cluster: &str) -> Outcome<()>;
-    /// What [`Target::scale`] would send, for people to see beforehand; nothing where nothing is sent.
+    /// Returns the patch that [`Target::scale`] would send, for a dry run, or `None` if it sends none.
     fn scale_patch(&self, _cluster: &str, _replicas: i32) -> Option<String> {
         None
     }
@@ -78,13 +77,13 @@ pub trait Target: Send + Sync {
     async fn scale(&self, cluster: &str, replicas: i32) -> Outcome<()>;
     /// Whether the clusters run on this machine.
     fn is_local(&self) -> bool;
-    /// A name for a new target database; `None` if this target cannot create one.
+    /// Returns a name for a new target database, or `None` if this target cannot create one.
     fn new_database(&self, observed: &Observation) -> Option<String>;
     /// Asks the nodes for an estimate, without changing anything.
     async fn estimate(&self, _cluster: &str, _request: &Request, _options: &StartOptions) -> Estimate {
         Estimate::default()
     }
-    /// The object that [`Target::start`] would create.
+    /// Returns the object that [`Target::start`] would create.
     async fn manifest(
         &self,
         cluster: &str,
@@ -98,9 +97,9 @@ pub trait Target: Send + Sync {
         request: &Request,
         options: &StartOptions,
     ) -> Outcome<TimRepartition>;
-    /// All TimRepartitions of the cluster, including finished ones.
+    /// Returns all TimRepartitions of the cluster, including finished ones.
     async fn repartitions(&self, cluster: &str) -> Outcome<Vec<TimRepartition>>;
-    /// The TimRepartition of that name.
+    /// Returns the named TimRepartition.
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition>;
     /// Applies a JSON merge patch to a TimRepartition.
     async fn patch_repartition(&self, name: &str, patch: &Value) -> Outcome<TimRepartition>;
@@ -110,12 +109,12 @@ pub trait Target: Send + Sync {
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>>;
 }
 
-/// Whether the options, or the name that the program was called by, mean Kubernetes.
+/// Returns whether the options or the binary's name select Kubernetes.
 pub(crate) fn means_kubernetes(global: &Global, kubectl_plugin: bool) -> bool {
     kubectl_plugin || global.context.is_some() || global.namespace.is_some()
 }
 
-/// The target that the options mean.
+/// Opens the target that the options select.
 ///
 /// # Errors
 /// It does not exist.
@@ -126,7 +125,7 @@ pub async fn choose(global: &Global, kubectl_plugin: bool) -> Outcome<Box<dyn Ta
     Ok(Box::new(LocalTarget::open(global)?))
 }
 
-/// The target of a subcommand that has no local counterpart.
+/// Opens the target of a subcommand that has no local counterpart.
 ///
 /// # Errors
 /// The options do not select Kubernetes, or the target does not exist.
@@ -138,7 +137,7 @@ pub async fn only_kubernetes(global: &Global, kubectl_plugin: bool, verb: &str) 
     KubernetesTarget::open(global).await
 }
 
-/// The cluster of that name, or the only one.
+/// Returns the named cluster, or else the only one.
 ///
 /// # Errors
 /// There is none of that name, or there are several and none was named.
@@ -147,7 +146,7 @@ pub async fn find_cluster(target: &dyn Target, name: Option<&str>) -> Outcome<St
     pick_cluster(&known, name)
 }
 
-/// The cluster that a node belongs to by its name, unless one is named.
+/// Returns the named cluster, or else the one that the node's name implies.
 ///
 /// # Errors
 /// There is no such cluster, or `node` is not the name of one of its nodes.

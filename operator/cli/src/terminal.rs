@@ -1,11 +1,10 @@
-//! Where the words go, and which of them may be coloured or drawn.
+//! Terminal output: streams, colour and glyphs.
 //!
-//! Results go to standard output, progress and messages to standard error. Not a terminal, `NO_COLOR`, `TERM=dumb` and
-//! `--color=never` switch colour off; a locale that is not UTF-8 turns every glyph into ASCII, so that nothing else leaves
-//! this module. A state is always also a word: colour and glyphs add nothing that is not written.
+//! Results go to standard output, progress and messages to standard error. Colour is off without a terminal, and with
+//! `NO_COLOR`, `TERM=dumb` or `--color=never`. In a locale that is not UTF-8, all output is ASCII. Colour and glyphs
+//! never carry information that the text lacks.
 //!
-//! Lines may hold what others wrote, so nothing that is in a line commands the terminal: the only escape codes are those that
-//! this module makes.
+//! Lines may contain untrusted text, so control characters are replaced. Only this module emits escape codes.
 
 mod glyphs;
 mod others;
@@ -28,7 +27,7 @@ pub enum ColourChoice {
     Never,
 }
 
-/// What is known of the surroundings; taken once, so that tests can say something else.
+/// The terminal's capabilities. They are captured once, so that tests can inject others.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
     /// Standard output is a terminal.
@@ -44,7 +43,7 @@ pub struct Surroundings {
 }
 
 impl Surroundings {
-    /// Those of this process.
+    /// Detects them from the process's streams and environment.
     pub fn of_process() -> Self {
         let variable = |name: &str| std::env::var(name).unwrap_or_default();
         // The first that is set decides, as in setlocale(3).
@@ -64,7 +63,7 @@ impl Surroundings {
     }
 }
 
-/// The two streams, and what they can show.
+/// Standard output and standard error, with their capabilities.
 #[derive(Debug, Clone)]
 pub struct Terminal {
     surroundings: Surroundings,
@@ -72,24 +71,23 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Streams with those abilities.
     pub fn new(surroundings: Surroundings, colour: ColourChoice) -> Self {
         Self { surroundings, colour }
     }
 
-    /// A line of the result. Somebody who stops reading ends the output silently.
+    /// Writes a line to standard output. A closed pipe is ignored.
     pub fn result(&self, line: impl AsRef<str>) {
         let coloured = self.coloured(self.surroundings.output_is_terminal);
         write_line(&mut io::stdout().lock(), &self.render(line.as_ref(), coloured));
     }
 
-    /// A line of progress, a message or an error.
+    /// Writes a line to standard error.
     pub fn message(&self, line: impl AsRef<str>) {
         let coloured = self.coloured(self.surroundings.error_is_terminal);
         write_line(&mut io::stderr().lock(), &self.render(line.as_ref(), coloured));
     }
 
-    /// Data for programs: written as it is, but for ASCII where nothing else can be shown.
+    /// Writes machine-readable data unchanged, except for escaping on an ASCII-only terminal.
     pub fn data(&self, text: &str) {
         let text = if self.surroundings.unicode {
             text.to_owned()
@@ -99,28 +97,28 @@ impl Terminal {
         write_line(&mut io::stdout().lock(), text.trim_end_matches('\n'));
     }
 
-    /// Whether a line of standard error may be drawn over (spinners).
+    /// Returns whether a line on standard error can be redrawn, as for a spinner.
     pub fn can_redraw(&self) -> bool {
         self.surroundings.error_is_terminal && !self.surroundings.dumb
     }
 
-    /// Whether somebody can answer a question.
+    /// Returns whether the user can answer a prompt.
     pub fn can_ask(&self) -> bool {
         self.surroundings.error_is_terminal && io::stdin().is_terminal()
     }
 
-    /// Whether standard output is a terminal that understands escape codes.
+    /// Returns whether standard output is a terminal that supports escape codes.
     pub fn can_watch(&self) -> bool {
         self.surroundings.output_is_terminal && !self.surroundings.dumb
     }
 
-    /// Begins a screen of its own; what was there comes back when the guard is dropped.
+    /// Switches to the alternate screen until the guard is dropped.
     pub fn alternate_screen(&self) -> AlternateScreen {
         let _ = write!(io::stdout(), "\u{1b}[?1049h\u{1b}[?25l").and_then(|()| io::stdout().flush());
         AlternateScreen
     }
 
-    /// Draws a whole screen, cut at its right and lower edge.
+    /// Draws a whole screen, clipped to the terminal's size.
     pub fn draw(&self, lines: &[String]) {
         let (columns, rows) = size();
         let mut text = String::from("\u{1b}[H");
@@ -137,8 +135,8 @@ impl Terminal {
         let _ = write!(io::stdout(), "{text}").and_then(|()| io::stdout().flush());
     }
 
-    /// Takes away the line that was just typed, where it is written again with what became of it. A line that did not fit
-    /// one row stays: how its rows were broken is the terminal's secret.
+    /// Erases the line that was just typed, so that it can be reprinted with its state. A line that wrapped is kept,
+    /// because its layout is unknown.
     pub fn erase_typed(&self, line: &str) {
         let (columns, _) = size();
         if self.can_watch() && io::stdin().is_terminal() && width(line) < columns {
@@ -146,12 +144,12 @@ impl Terminal {
         }
     }
 
-    /// Whether anything but ASCII may be shown.
+    /// Returns whether non-ASCII characters can be shown.
     pub fn unicode(&self) -> bool {
         self.surroundings.unicode
     }
 
-    /// The text as standard error shows it.
+    /// Renders text for standard error.
     pub fn for_messages(&self, text: &str) -> String {
         self.render(text, self.coloured(self.surroundings.error_is_terminal))
     }
@@ -176,7 +174,7 @@ impl Terminal {
     }
 }
 
-/// A screen of its own; dropping it brings back what was there.
+/// Restores the normal screen when dropped.
 #[derive(Debug)]
 pub struct AlternateScreen;
 
@@ -186,7 +184,7 @@ impl Drop for AlternateScreen {
     }
 }
 
-/// Columns and rows of the terminal.
+/// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
     const USUAL: (usize, usize) = (80, 24);
     let (rows, columns) = console::Term::stdout().size();
@@ -198,7 +196,7 @@ fn size() -> (usize, usize) {
 }
 
 fn write_line(stream: &mut impl Write, line: &str) {
-    // A closed pipe is the reader's way to say that it has seen enough.
+    // A closed pipe only means that the reader has finished.
     let _ = writeln!(stream, "{line}").and_then(|()| stream.flush());
 }
 
@@ -220,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn colour_needs_a_terminal_that_can_and_nobody_who_objects() {
+    fn colour_needs_capable_terminal_and_no_opt_out() {
         let text = Painted::new("serving", Colour::Good).to_string();
         let shown = |surroundings, choice| terminal(surroundings, choice).for_messages(&text);
         assert!(shown(on_terminal(), ColourChoice::Auto).contains('\u{1b}'));

@@ -1,4 +1,4 @@
-//! The verbs, one module each.
+//! The subcommands, one module each.
 
 pub mod accounts;
 pub mod backup;

@@ -1,4 +1,4 @@
-//! What `tim bench` takes.
+//! The arguments of `tim bench`.
 
 use crate::quantity::parse_duration;
 use clap::{Args, ValueEnum};

@@ -84,7 +84,7 @@ pub struct FindArguments {
 }
 
 impl FindArguments {
-    /// The login that the options describe. The name is empty without `--as`.
+    /// Converts the options to a login. The name is empty without `--as`.
     pub fn login(&self) -> LoginArguments {
         LoginArguments {
             account: self.account.clone().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! The verbs and what each takes.
+//! The subcommands and their arguments.
 
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
@@ -10,7 +10,7 @@ use super::repartition::{
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// What the columns of `tim status` hold.
+/// Help text for the columns of `tim status`.
 const STATUS_COLUMNS: &str = "\
 Columns
   MSG/S        messages stored per second for the node's clients, over the last 10 s
@@ -21,7 +21,7 @@ Columns
   OWED         conversations, cursors and accounts with changes that a data centre has not confirmed
   OLDEST       age of the oldest such change";
 
-/// What a line of `tim accounts import` is.
+/// Help text for the input format of `tim accounts import`.
 const IMPORT_LINES: &str = "\
 Input format: one JSON object per line
   {\"name\": \"bob\", \"domain\": \"example.org\", \"passwordHash\": \"$2a$10$...\", \"profile\": {\"nickname\": \"Bobby\"}}
@@ -296,7 +296,7 @@ pub struct DownArguments {
 }
 
 impl DownArguments {
-    /// The cluster's name, in either spelling.
+    /// Returns the cluster's name, from the positional argument or `--cluster`.
     pub fn cluster_name(&self) -> Option<&str> {
         self.cluster.as_deref().or(self.cluster_option.as_deref())
     }
@@ -330,7 +330,7 @@ pub struct StatusArguments {
 }
 
 impl StatusArguments {
-    /// The cluster's name, in either spelling.
+    /// Returns the cluster's name, from the positional argument or `--cluster`.
     pub fn cluster_name(&self) -> Option<&str> {
         self.cluster.as_deref().or(self.cluster_option.as_deref())
     }

@@ -1,7 +1,7 @@
-//! Accounts for loads: numbered, made once per server and used again.
+//! Numbered benchmark accounts, registered once per server and reused.
 //!
-//! All passwords come from one random seed in a file that only its owner can read, so that a file of a few bytes is enough
-//! for any number of accounts.
+//! All passwords derive from one random seed in an owner-only file, which therefore stays small for any number of
+//! accounts.
 
 use crate::failure::{Failure, Outcome};
 use futures::stream::{self, StreamExt};
@@ -18,28 +18,28 @@ use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{AccountError, Client, ConnectError, Credentials, Events, Options, Server, register};
 use tim_local::file::{Readers, read_optional, write_atomically};
 
-/// Registrations and logins under way at once: servers compute password hashes one after the other.
+/// Maximum concurrent registrations and logins. Servers hash passwords serially.
 const UNDER_WAY_MAX: usize = 16;
-/// How often a registration is tried that the server's database could not take; some are locked by the next one.
+/// Attempts at a registration that fails with a database error, such as a lock held by a concurrent one.
 const REGISTRATIONS_MAX: u32 = 5;
-/// Before the next try.
+/// Delay between attempts.
 const REGISTRATION_PAUSE: Duration = Duration::from_millis(200);
-/// How long one registration is held up by a server that limits them per address, as ours do by default: the others under way
-/// have their turns meanwhile.
+/// How long a rate-limited registration is retried. Nodes limit registrations per address by default, and concurrent
+/// ones compete for that limit.
 const THROTTLED_MAX: Duration = Duration::from_secs(60);
-/// How long a session of an earlier run, or of a moment ago, may keep its account's place.
+/// How long to wait for an earlier session of the same account to end.
 const PLACE_MAX: Duration = Duration::from_secs(45);
-/// How often it is looked whether the place is free.
+/// Delay between login attempts during that wait.
 const PLACE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Accounts at one server.
+/// The persisted state for one server.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Known {
-    /// Passwords are made of it.
+    /// Seed of all names and passwords.
     seed: u64,
     /// Accounts with lower numbers have been registered.
     registered: usize,
-    /// Rooms that earlier runs have made and filled, by what they were made for.
+    /// IDs of the rooms that earlier runs have created and filled, by their parameters.
     #[serde(default)]
     rooms: BTreeMap<String, String>,
 }
@@ -50,11 +50,11 @@ pub(super) struct BenchAccounts {
     path: PathBuf,
     key: String,
     known: Mutex<Known>,
-    /// Whether a registration was answered with the account's id in this run.
+    /// Whether a registration has succeeded in this run.
     registers: AtomicBool,
-    /// Whether the server was found to keep no accounts: whoever says a name has it.
+    /// Whether the server appears to have no account store, and so accepts any name.
     keeps_none: AtomicBool,
-    /// Wait between the opening of a connection and its login.
+    /// Delay between connecting and logging in.
     login_wait: Duration,
 }
 
@@ -83,10 +83,10 @@ impl BenchAccounts {
         })
     }
 
-    /// Makes accounts up to that number.
+    /// Registers the accounts up to a number.
     ///
     /// # Errors
-    /// The server does not answer, or refuses.
+    /// The server does not respond, or refuses.
     pub(super) async fn ensure(
         &self,
         count: usize,
@@ -106,7 +106,7 @@ impl BenchAccounts {
         self.save(&known)
     }
 
-    /// The ids of accounts, in the order of their numbers; those that are not there yet are made.
+    /// Returns the IDs of accounts in numerical order, registering any that are missing.
     ///
     /// # Errors
     /// As [`Self::log_in`].
@@ -135,7 +135,7 @@ impl BenchAccounts {
         if let Some(id) = self.register(number, &server).await? {
             return Ok(id);
         }
-        // Only a login tells the id of an account that was made earlier.
+        // Only a login reveals the ID of an existing account.
         let LoggedIn { client, node, .. } = self
             .log_in_when_free(number, server, &|options| options.reconnect = None)
             .await?;
@@ -143,40 +143,40 @@ impl BenchAccounts {
         Ok(node)
     }
 
-    /// The number of the first account that no run has registered.
+    /// Returns the number of the first account that no run has registered.
     pub(super) fn n_known(&self) -> usize {
         self.known.lock().registered
     }
 
-    /// Notes accounts behind those that were known, so that no later run takes them for new.
+    /// Records `count` further accounts as registered, so that later runs do not treat them as new.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// The file cannot be written.
     pub(super) fn newcomers_are_known(&self, count: usize) -> Outcome<()> {
         let mut known = self.known.lock();
         known.registered += count;
         self.save(&known)
     }
 
-    /// The room that an earlier run has made for something.
+    /// Returns the room that an earlier run created for these parameters.
     pub(super) fn room(&self, made_for: &str) -> Option<String> {
         self.known.lock().rooms.get(made_for).cloned()
     }
 
-    /// Remembers a room for later runs.
+    /// Records a room for later runs.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// The file cannot be written.
     pub(super) fn remember_room(&self, made_for: String, room: String) -> Outcome<()> {
         let mut known = self.known.lock();
         known.rooms.insert(made_for, room);
         self.save(&known)
     }
 
-    /// The id of a new account; none if there has been one of that number, or if the server keeps none.
+    /// Registers an account and returns its ID. Returns `None` if it already exists or the server has no account store.
     ///
     /// # Errors
-    /// The server does not answer, or refuses.
+    /// The server does not respond, or refuses.
     pub(super) async fn register(&self, number: usize, server: &Server) -> Outcome<Option<String>> {
         if self.keeps_none.load(Ordering::Relaxed) {
             return Ok(None);
@@ -197,7 +197,7 @@ impl BenchAccounts {
                 return Err(Failure::new(&command_line::SERVER_UNREACHABLE, observed));
             };
             let no_accounts = match rejection.code() {
-                // Made by a run that did not get as far as noting it.
+                // An interrupted run registered it without recording that.
                 Some(ErrorCode::HasExist) => return Ok(None),
                 Some(ErrorCode::Database) if tries < REGISTRATIONS_MAX => {
                     tokio::time::sleep(REGISTRATION_PAUSE).await;
@@ -211,7 +211,7 @@ impl BenchAccounts {
                 _ => false,
             };
             if no_accounts {
-                // If that is wrong, the login says so.
+                // If this guess is wrong, the login will fail.
                 self.keeps_none.store(true, Ordering::Relaxed);
                 return Ok(None);
             }
@@ -222,10 +222,10 @@ impl BenchAccounts {
         }
     }
 
-    /// Logs in; an account that the server has forgotten is made again.
+    /// Logs in, registering the account again if the server has lost it.
     ///
     /// # Errors
-    /// The server does not answer, or refuses.
+    /// The server does not respond, or refuses.
     pub(super) async fn log_in(
         &self,
         number: usize,
@@ -236,7 +236,7 @@ impl BenchAccounts {
         connected.map_err(|error| self.not_logged_in(number, &error))
     }
 
-    /// Logs in, and waits for the place of a session that has ended where the server notices that late.
+    /// Logs in, retrying while the server still counts an earlier session of the account.
     ///
     /// # Errors
     /// As [`Self::log_in`].
@@ -292,7 +292,7 @@ impl BenchAccounts {
         }
     }
 
-    /// Logs accounts in, a few at a time, in the order of their numbers.
+    /// Logs accounts in with limited concurrency, and returns them in numerical order.
     ///
     /// # Errors
     /// As [`Self::log_in`].
@@ -316,7 +316,7 @@ impl BenchAccounts {
 
     pub(super) fn credentials(&self, number: usize) -> Credentials {
         let seed = self.known.lock().seed;
-        // Short, since servers of the reference take no more than 21 bytes; spread, though no secret of anybody's.
+        // Upstream tim accepts at most 21 bytes. These passwords protect nothing, so a non-cryptographic hash suffices.
         let mut hasher = DefaultHasher::new();
         (seed, number).hash(&mut hasher);
         Credentials::password(&self.name(number), &format!("{:016x}", hasher.finish()), "")
@@ -324,7 +324,7 @@ impl BenchAccounts {
 
     fn name(&self, number: usize) -> String {
         let seed = self.known.lock().seed;
-        // The seed's own hash: names of two machines differ, and tell nothing of passwords.
+        // A separate hash of the seed, so that names differ between machines without revealing passwords.
         let mut hasher = DefaultHasher::new();
         ("name", seed).hash(&mut hasher);
         format!("bench-{:08x}-{number}", hasher.finish() >> 32)

@@ -1,4 +1,4 @@
-//! Takes what arrives at a client, and waits for the last of it.
+//! Consumes a client's deliveries, and waits for the last of them.
 
 use super::accounts::LoggedIn;
 use super::measured::Live;
@@ -7,20 +7,19 @@ use std::time::{Duration, Instant};
 use tim_client::wire::{ErrorCode, TimMessage};
 use tim_client::{Event, Events};
 
-/// Once nothing has arrived for this long, nothing more is expected.
+/// The wait for deliveries ends after this long without one.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// How often it is looked whether everything has arrived.
+/// Poll interval of that wait.
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Who counts what arrives at a client.
+/// Records a client's deliveries.
 pub(super) trait Inbox {
-    /// A message arrived.
     fn arrived(&self, message: &TimMessage);
-    /// The connection was made anew.
+    /// Called after the client has reconnected.
     fn reconnected(&self);
 }
 
-/// Takes what arrives until the client ends; what waited during a break is asked for.
+/// Passes deliveries to `inbox` until the client closes. Requests offline messages after each reconnect.
 pub(super) async fn receive(mut receiver: LoggedIn, live: Arc<Live>, inbox: impl Inbox) {
     let mut connected_before = false;
     while let Some(event) = receiver.events.next().await {
@@ -32,7 +31,7 @@ pub(super) async fn receive(mut receiver: LoggedIn, live: Arc<Live>, inbox: impl
             Event::Connected { .. } => {
                 if connected_before {
                     inbox.reconnected();
-                    // Without a connection again it is asked for after the next one.
+                    // If this fails, the next reconnect repeats the request.
                     receiver.client.request_offline().await.ok();
                 }
                 connected_before = true;
@@ -46,7 +45,7 @@ pub(super) async fn receive(mut receiver: LoggedIn, live: Arc<Live>, inbox: impl
     }
 }
 
-/// A sender has nothing to read but refusals of its friendship, which the first message shows anyway.
+/// Drains a sender's events, counting only reconnects and rejections.
 pub(super) async fn ignore_events(mut events: Events, live: Arc<Live>) {
     while let Some(event) = events.next().await {
         match event {
@@ -63,7 +62,7 @@ pub(super) async fn ignore_events(mut events: Events, live: Arc<Live>) {
     }
 }
 
-/// Waits until everything acknowledged has arrived, or nothing arrives any more.
+/// Waits until every acknowledged message has arrived, or deliveries stop.
 pub(super) async fn await_all(n_arrived: impl Fn() -> u64, is_complete: impl Fn() -> bool) {
     let mut last = (n_arrived(), Instant::now());
     while !is_complete() {
@@ -75,6 +74,6 @@ pub(super) async fn await_all(n_arrived: impl Fn() -> u64, is_complete: impl Fn(
             return;
         }
     }
-    // Late repetitions would be duplicates: they get a moment to show.
+    // Give late duplicates a moment to arrive.
     tokio::time::sleep(ARRIVAL_INTERVAL * 10).await;
 }

@@ -1,16 +1,16 @@
-//! Whether everything that was acknowledged arrived, once, in order. Written apart from the client and the loads: it sees
-//! numbers only.
+//! Checks that every acknowledged message arrived exactly once and in order. Independent of the client and the
+//! workloads: it sees only sequence numbers and message IDs.
 
 use std::collections::{BTreeSet, HashMap};
 
-/// One direction of a pair: what one account sent to another.
+/// The messages that one account sent to another.
 #[derive(Debug, Default)]
 pub(super) struct Lane {
-    /// Acknowledged, with the server's number.
+    /// The `mid` of each acknowledged message, by sequence number.
     stored: HashMap<u64, Option<i64>>,
-    /// Delivered, with the server's number.
+    /// The `mid` of each delivered message, by sequence number.
     delivered: HashMap<u64, Option<i64>>,
-    /// Acknowledged, and not delivered yet: looked at while the load runs, so it is kept and not searched for.
+    /// Acknowledged but not delivered yet. Maintained incrementally, because it is read during the run.
     awaited: BTreeSet<u64>,
     highest_stored: Option<u64>,
     highest_delivered: Option<u64>,
@@ -27,7 +27,7 @@ struct Counts {
     unacknowledged: u64,
 }
 
-/// What was found in all lanes.
+/// The results of the checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Found {
     /// Acknowledged.
@@ -36,18 +36,19 @@ pub(super) struct Found {
     pub(super) delivered: u64,
     /// Acknowledged and never delivered.
     pub(super) lost: u64,
-    /// Delivered twice on one connection, or under two numbers.
+    /// Delivered twice on one connection, or with two different `mid`s.
     pub(super) duplicated: u64,
     /// Delivered after one that was sent later.
     pub(super) reordered: u64,
-    /// Delivered again after a reconnect, under the same number: allowed while its confirmation was not durable.
+    /// Delivered again with the same `mid` after a reconnect. Allowed, because the confirmation may not have been
+    /// durable.
     pub(super) redelivered: u64,
-    /// Delivered without an acknowledgement: its echo was lost with a connection.
+    /// Delivered without an acknowledgement, whose echo was lost with a connection.
     pub(super) unacknowledged: u64,
 }
 
 impl Lane {
-    /// The server acknowledged a message, giving it a number.
+    /// Records an acknowledgement.
     pub(super) fn stored(&mut self, sequence: u64, mid: Option<i64>) {
         let is_first = self.stored.insert(sequence, mid).is_none();
         if is_first && self.delivered.contains_key(&sequence) {
@@ -59,7 +60,7 @@ impl Lane {
         self.compare_numbers(sequence);
     }
 
-    /// A message arrived.
+    /// Records a delivery.
     pub(super) fn delivered(&mut self, sequence: u64, mid: Option<i64>) {
         if let Some(before) = self.delivered.get(&sequence) {
             if *before == mid && self.reconnected {
@@ -82,32 +83,31 @@ impl Lane {
         self.compare_numbers(sequence);
     }
 
-    /// The receiver's connection was made anew.
+    /// Records that the receiver has reconnected.
     pub(super) fn reconnected(&mut self) {
         self.reconnected = true;
     }
 
-    /// Whether everything acknowledged has arrived.
+    /// Returns whether every acknowledged message has arrived.
     pub(super) fn is_complete(&self) -> bool {
         self.awaited.is_empty()
     }
 
-    /// How many have arrived.
     pub(super) fn n_delivered(&self) -> usize {
         self.delivered.len()
     }
 
-    /// The latest message that was acknowledged.
+    /// Returns the highest acknowledged sequence number.
     pub(super) fn highest_stored(&self) -> Option<u64> {
         self.highest_stored
     }
 
-    /// How many acknowledged messages up to that one have not arrived.
+    /// Counts the acknowledged messages up to `sequence` that have not arrived.
     pub(super) fn n_missing_up_to(&self, sequence: u64) -> usize {
         self.awaited.range(..=sequence).count()
     }
 
-    /// Sender and receiver must be told one number for one message.
+    /// Checks that sender and receiver saw the same `mid` for a message.
     fn compare_numbers(&mut self, sequence: u64) {
         if let (Some(Some(stored)), Some(Some(delivered))) =
             (self.stored.get(&sequence), self.delivered.get(&sequence))
@@ -117,7 +117,6 @@ impl Lane {
         }
     }
 
-    /// What was found.
     pub(super) fn found(&self) -> Found {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
         Found {
@@ -133,7 +132,6 @@ impl Lane {
 }
 
 impl Found {
-    /// Adds what was found in another lane.
     pub(super) fn add(&mut self, other: Self) {
         self.stored += other.stored;
         self.delivered += other.delivered;
@@ -161,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn all_well() {
+    fn correct_delivery_has_no_findings() {
         let found = lane(&[0, 1, 2], &[0, 1, 2]);
         assert_eq!((found.lost, found.duplicated, found.reordered), (0, 0, 0));
         assert_eq!((found.stored, found.delivered), (3, 3));
@@ -176,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told_from_what_is_on_its_way() {
+    fn missing_messages_are_distinguished_from_in_flight_ones() {
         let mut lane = Lane::default();
         assert_eq!(lane.highest_stored(), None);
         for sequence in 0..4 {
@@ -194,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_is_allowed_after_a_reconnect_and_only_under_the_same_number() {
+    fn redelivery_needs_reconnect_and_same_mid() {
         let mut lane = Lane::default();
         lane.stored(0, Some(7));
         lane.delivered(0, Some(7));
@@ -206,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn two_numbers_for_one_message_are_a_duplicate() {
+    fn two_mids_for_one_message_count_as_duplicate() {
         let mut lane = Lane::default();
         lane.stored(0, Some(7));
         lane.delivered(0, Some(8));

@@ -1,4 +1,4 @@
-//! One-to-one messages: stored, echoed to the sender, delivered to the other, confirmed.
+//! The direct workload: one-to-one messages that are stored, acknowledged, delivered and confirmed.
 
 use super::Bench;
 use super::arriving::{self, Inbox};
@@ -20,7 +20,7 @@ use tim_local::load::LoadRecord;
 use tim_local::process::ProcessId;
 use tokio::task::JoinHandle;
 
-/// What both sides of a pair know.
+/// State shared by the sender and receiver of a pair.
 pub(super) struct Shared {
     pub(super) lane: Mutex<Lane>,
     pub(super) delivery: Mutex<Times>,
@@ -37,7 +37,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-/// Sends for a while and checks what arrives.
+/// Sends for the requested duration and checks the deliveries.
 pub(super) async fn measure(
     bench: &Bench<'_>,
     server: &ServerLoad,
@@ -73,7 +73,7 @@ pub(super) async fn collect(
     .await;
     if let (Some(counting), Some(folder)) = (counting, &bench.folder) {
         counting.abort();
-        // A record of a tool that has ended is not believed anyway.
+        // If this fails, the record is ignored once this process has exited.
         LoadRecord::remove(folder).ok();
     }
     let (mut found, mut delivery) = (Found::default(), Times::new());
@@ -118,8 +118,8 @@ fn begin(bench: &Bench<'_>, pairs: Vec<Pair>, period: Period) -> (Sending, Vec<A
     (sending, shared)
 }
 
-/// Lets the supervisor of a local cluster tell the very losses that are counted here: what was acknowledged a while ago
-/// and has not arrived. What was acknowledged just now is on its way.
+/// Publishes the counters for a local cluster's supervisor, which reports losses after a crash. Recently acknowledged
+/// messages count as in flight, not as missing.
 async fn tell_supervisor(folder: ClusterDirectory, shared: Vec<Arc<Shared>>) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let Some(process) = ProcessId::own() else {
@@ -142,7 +142,7 @@ async fn tell_supervisor(folder: ClusterDirectory, shared: Vec<Arc<Shared>>) {
             duplicated: found.duplicated,
             reordered: found.reordered,
         };
-        // Without it the supervisor tells no losses, and measures no less.
+        // A failure affects only the supervisor's report, not the measurement.
         record.save(&folder).ok();
         tokio::time::sleep(INTERVAL).await;
     }

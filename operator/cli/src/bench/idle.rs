@@ -1,4 +1,4 @@
-//! Clients that are connected and do nothing: what one costs the server in memory and time.
+//! The idle workload: measures the memory and CPU time that a connected, inactive client costs the server.
 
 use super::checker::Found;
 use super::report::{Checks, Figures};
@@ -9,7 +9,7 @@ use std::time::Instant;
 use tim_client::Event;
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {
-    // Registering costs memory that is not a session's.
+    // Register before the baseline, so that this memory is not attributed to sessions.
     bench.ensure_accounts(bench.n_sessions()).await?;
     let without = server.look();
     let clients = sessions::log_in(bench, None).await?;

@@ -1,7 +1,7 @@
-//! Logins: connections that come, log in, and go.
+//! The logins workload: clients connect, log in and disconnect.
 //!
-//! Every account logs in once before the measurement: those are told apart, since a server may remember for a while what it
-//! has verified.
+//! Every account logs in once before the measurement. Those logins are reported separately, since a server may cache
+//! verified passwords.
 
 use super::Bench;
 use super::checker::Found;
@@ -13,9 +13,9 @@ use crate::failure::Outcome;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use std::time::{Duration, Instant};
 
-/// How long logins under way at the end may take.
+/// Time limit for the logins that are in flight at the end.
 const FINISH_MAX: Duration = Duration::from_secs(30);
-/// First logins under way at once.
+/// Maximum concurrent first logins.
 const AT_ONCE: usize = 32;
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {

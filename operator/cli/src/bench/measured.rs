@@ -1,4 +1,4 @@
-//! Numbers while a load runs, and the distribution of times.
+//! Live counters and latency histograms.
 
 use crate::quantity::count;
 use hdrhistogram::Histogram;
@@ -8,15 +8,15 @@ use serde::Serialize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Longest time that is told apart; longer ones count as this.
+/// Upper bound of the histogram. Longer times are clamped to it.
 const MICROSECONDS_MAX: u64 = 600_000_000;
-/// Digits that are kept.
+/// Precision of the histogram.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// Times kept as a list before a histogram is allocated. A histogram takes 170 KB, and each pair has two.
 const LISTED_MAX: usize = 4_096;
 
-/// Times, in microseconds.
+/// A latency distribution, in microseconds.
 #[derive(Debug, Default)]
 pub(super) struct Times {
     listed: Vec<u64>,
@@ -39,7 +39,7 @@ impl Times {
     /// Moves the listed times into the histogram.
     fn flush(&mut self) {
         if self.histogram.is_none() {
-            // Fails for senseless bounds only; without it nothing would be recorded, and shown as none.
+            // Fails only for invalid bounds, in which case no percentiles are reported.
             self.histogram = Histogram::new_with_bounds(1, MICROSECONDS_MAX, SIGNIFICANT_DIGITS).ok();
         }
         for microseconds in self.listed.drain(..) {
@@ -53,7 +53,7 @@ impl Times {
         self.listed.extend(&other.listed);
         self.flush();
         if let (Some(own), Some(other)) = (&mut self.histogram, &other.histogram) {
-            // Both have the same bounds.
+            // Cannot fail, because both have the same bounds.
             let _ = own.add(other);
         }
     }
@@ -92,7 +92,7 @@ pub struct Percentiles {
     pub count: u64,
 }
 
-/// Numbers that everybody may raise while the load runs.
+/// Counters that all tasks increment during a run.
 #[derive(Debug, Default)]
 pub(super) struct Live {
     pub(super) accounts: AtomicU64,
@@ -102,7 +102,7 @@ pub(super) struct Live {
     pub(super) delivered: AtomicU64,
     pub(super) refused: AtomicU64,
     pub(super) unanswered: AtomicU64,
-    /// Members who have taken what waited for them, and how many there are.
+    /// The number of members that have fetched their offline messages, out of `to_settle`.
     pub(super) settled: AtomicU64,
     pub(super) to_settle: AtomicU64,
     pub(super) reconnects: AtomicU64,
@@ -110,7 +110,7 @@ pub(super) struct Live {
     pub(super) last_refusal: Mutex<Option<String>>,
 }
 
-/// The numbers at one moment.
+/// A snapshot of the counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Numbers {
     accounts: u64,
@@ -155,7 +155,7 @@ impl Live {
 }
 
 impl Numbers {
-    /// What has changed since `before`, in one line; nothing if nothing has.
+    /// Returns a progress line with the changes since `before`, or `None` if there are none.
     pub(super) fn line(&self, before: &Self, interval: Duration) -> Option<String> {
         if self == before {
             return None;
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_those_of_what_was_recorded() {
+    fn percentiles_match_recorded_samples() {
         let mut times = Times::new();
         assert_eq!(times.percentiles(), None);
         for milliseconds in 1..=1_000 {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_says_what_changed_and_nothing_else() {
+    fn progress_line_shows_only_changes() {
         let live = Live::default();
         let before = live.numbers();
         assert_eq!(live.numbers().line(&before, Duration::from_secs(1)), None);

@@ -1,24 +1,23 @@
-//! When the next message is due: at a fixed rate whatever the answers do, or as soon as an answer makes room.
+//! Schedules messages: at a fixed rate (open loop), or whenever a response frees the window (closed loop).
 
 use std::time::{Duration, Instant};
 
-/// When to send.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Pace {
-    /// Open loop: times are fixed beforehand, and latency counts from them, so that a server that stalls is not spared.
+    /// Open loop. Latency counts from the scheduled time, which avoids coordinated omission.
     Rate {
         /// Between two messages of one sender.
         interval: Duration,
-        /// Of this sender's first message.
+        /// The scheduled time of this sender's first message.
         first: Instant,
     },
-    /// Closed loop: so many under way at once.
+    /// Closed loop, with this many messages in flight.
     Window(usize),
 }
 
 impl Pace {
-    /// The pace of one of `senders` senders that together keep `rate`, or a window each. Senders begin spread over an
-    /// interval, so that they do not all send in one moment.
+    /// Returns the pace of one of `senders` senders, which share `rate` or else have a window each. Their first
+    /// messages are staggered over one interval.
     pub(super) fn new(rate: Option<u32>, window: u32, sender: usize, senders: usize, start: Instant) -> Self {
         let Some(rate) = rate else {
             return Self::Window(usize::try_from(window).unwrap_or(usize::MAX));
@@ -32,7 +31,8 @@ impl Pace {
         }
     }
 
-    /// When the message of that number is due, and from when its latency counts; nothing while there is no room.
+    /// Returns when message `number` is due, which is also when its latency starts. Returns `None` while the window is
+    /// full.
     pub(super) fn due(&self, number: u64, under_way: usize) -> Option<Instant> {
         match self {
             Self::Rate { interval, first } => {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn senders_together_keep_the_rate_and_begin_spread() {
+    fn senders_share_rate_and_are_staggered() {
         let start = Instant::now();
         let second = Pace::new(Some(1_000), 1, 1, 4, start);
         assert_eq!(second.due(0, 0).unwrap() - start, Duration::from_millis(1));
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_has_room_or_not() {
+    fn window_limits_messages_in_flight() {
         let pace = Pace::new(None, 2, 0, 1, Instant::now());
         assert!(pace.due(5, 1).is_some());
         assert!(pace.due(5, 2).is_none());

@@ -1,4 +1,4 @@
-//! Pairs of accounts, one of which writes to the other.
+//! Sets up sender-receiver pairs.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -13,28 +13,28 @@ use tim_client::wire::TimMessage;
 use tim_client::wire::structs::operation;
 use tim_client::{Client, SendError};
 
-/// How long two accounts may take to become friends.
+/// Time limit for two accounts to become friends.
 const FRIENDS_MAX: Duration = Duration::from_secs(30);
-/// How often they are asked to.
+/// Interval between friend requests.
 const FRIENDS_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the first message between them may take. Servers that work on one client's requests at once may lose it.
+/// Timeout of the probe message. A server that handles one client's requests concurrently may lose it.
 const PROBE_MAX: Duration = Duration::from_secs(5);
 
-/// Pairs that are introduced at once, so that thousands do not time out together.
+/// Maximum number of pairs set up concurrently, so that thousands do not time out together.
 const INTRODUCTIONS_MAX: usize = 256;
 
 /// Generous size of a message frame without its text.
 const FRAME_OVERHEAD_BYTES: usize = 512;
 
-/// A pair and the id of its receiver.
+/// A sender and its receiver.
 pub(super) struct Pair {
     pub(super) sender: Client,
     pub(super) receiver: LoggedIn,
     pub(super) receiver_node: String,
 }
 
-/// Two accounts per pair, shared with its neighbours in a chain, who may write to each other, spread over the nodes: the two of a pair are on different ones where
-/// there are several.
+/// Logs the pairs in and makes sure that their messages get through. In a chain, neighbouring pairs share an account.
+/// The two accounts of a pair use different nodes if there are several.
 pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
     let is_chain = bench.arguments.chain;
     let n_pairs = usize::try_from(bench.arguments.pairs).unwrap_or(usize::MAX);
@@ -51,7 +51,7 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
         options.limits.read_buffer_bytes = options.limits.read_buffer_bytes.min(buffer_bytes);
         options.limits.commands_max = 4_096;
         options.limits.events_max = 16_384;
-        // The checker wants to see every repetition.
+        // Disable the client's deduplication, so that the checker sees every duplicate.
         options.limits.remembered_max = 0;
     };
     let clients = bench
@@ -84,15 +84,15 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
     Ok(pairs)
 }
 
-/// Both ask to be friends, where that is needed; it is done when a message passes.
+/// Sends mutual friend requests if `befriending`, and retries until a probe message is accepted.
 async fn introduce(pair: &Pair, befriending: bool) -> Outcome<()> {
     let deadline = Instant::now() + FRIENDS_MAX;
     let (sender, receiver) = (&pair.sender, &pair.receiver);
-    // Otherwise a probe that the session takes for its backlog holds the conversation back for the first 3 s.
+    // Otherwise the session may treat the probe as backlog, which delays the conversation for the first 3 s.
     receiver.client.request_offline().await.ok();
     loop {
         if befriending {
-            // A connection that broke is made again meanwhile.
+            // If the connection is broken, the client reconnects before the next attempt.
             sender.add_friend(&receiver.node, "bench").await.ok();
             receiver.client.add_friend(sender.node(), "bench").await.ok();
         }

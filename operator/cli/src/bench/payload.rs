@@ -1,4 +1,4 @@
-//! The text of a message: its number among those of its sender, when it was sent, its run, and dots.
+//! The text of a benchmark message: sequence number, send time, run ID and padding.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Identifies this process's messages. A login also delivers the unconfirmed ones of earlier runs.
 static RUN: LazyLock<String> = LazyLock::new(|| format!("{:08x}", rand::random::<u32>()));
 
-/// `SEQUENCE NANOSECONDS RUN` and dots up to the wanted length.
+/// Returns `SEQUENCE NANOSECONDS RUN`, padded with dots to `bytes`.
 pub(super) fn write(sequence: u64, since_start: Duration, bytes: usize) -> String {
     let mut text = format!("{sequence} {} {} ", since_start.as_nanos(), *RUN);
     while text.len() < bytes {
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_payload_has_its_length_and_is_read_again() {
+    fn payload_has_requested_length_and_round_trips() {
         let text = write(42, Duration::from_nanos(77), 64);
         assert_eq!(text.len(), 64);
         assert_eq!(read(&text), Some((42, Duration::from_nanos(77))));
@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_run_sent_is_told_apart() {
+    fn payload_of_another_run_is_ignored() {
         let text = write(3, Duration::from_secs(1), 16);
         assert_eq!(read(&text.replace(&*RUN, "earlier")), None);
     }

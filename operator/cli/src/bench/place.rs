@@ -1,4 +1,4 @@
-//! What is measured, and from where.
+//! Resolves the server to benchmark.
 
 use crate::arguments::{BenchArguments, Global};
 use crate::failure::Outcome;
@@ -9,16 +9,15 @@ use tim_local::directory::ClusterDirectory;
 use tim_local::process::ProcessId;
 use tim_local::view::NodeView;
 
-/// A server.
 pub(super) struct Place {
     pub(super) shown: String,
-    /// Its addresses, with whom to trust there.
+    /// Its addresses and TLS trust.
     pub(super) server: Server,
     pub(super) accounts_file: PathBuf,
     pub(super) pids: Vec<u32>,
-    /// The folder of the local cluster that is measured, if it is one.
+    /// Set if the target is a local cluster.
     pub(super) folder: Option<ClusterDirectory>,
-    /// Its nodes.
+    /// The nodes of the local cluster.
     pub(super) nodes: Vec<LocalNode>,
 }
 

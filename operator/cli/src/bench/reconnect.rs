@@ -1,7 +1,7 @@
-//! One node of several ends, where all sessions are; they log in again at the others, all at once.
+//! The reconnect workload: the node with all sessions fails, and they all log in again at the other nodes.
 //!
-//! Of a local cluster the tool kills the node itself; elsewhere it asks for that and waits. Every client does what clients
-//! do: a random part of a short wait, then the next address it knows, then longer waits.
+//! The tool kills a local cluster's node itself. For other servers it prompts the user and waits. Clients use the
+//! normal reconnect policy: a short jittered delay, the next address, then backoff.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -19,16 +19,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tim_client::{Client, Event, Events, ReconnectPolicy};
 
-/// How long somebody may take to stop a server.
+/// How long to wait for the user to stop a server.
 const STOP_MAX: Duration = Duration::from_secs(600);
-/// How long all sessions may take to be back; whoever is not by then is lost.
+/// Time limit for all sessions to reconnect. Any that have not by then count as lost.
 const BACK_MAX: Duration = Duration::from_secs(120);
-/// When all are back and nothing has happened for so long, it is over.
+/// The run ends once all sessions have reconnected and nothing has changed for this long.
 const QUIET: Duration = Duration::from_secs(2);
-/// How often it is looked.
+/// Poll interval.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// What all sessions note.
+/// Counters shared by all sessions.
 #[derive(Default)]
 struct Tally {
     broken: AtomicU64,
@@ -62,7 +62,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         lost,
         ..Checks::of(Found::default(), &bench.live)
     };
-    // Their own goodbyes are nobody's refusals.
+    // Close the sessions only after the checks are taken, so that closing does not affect them.
     drop(kept);
     Ok(Figures {
         seconds: figures.last_seconds,
@@ -74,7 +74,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-/// Ends the node of the first address; gives the moment.
+/// Stops the node at the first address, and returns when it stopped.
 async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcome<Instant> {
     let first = bench.addresses.first();
     let node = bench.nodes.iter().find(|node| Some(&node.address) == first);
@@ -110,7 +110,7 @@ async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcom
     }
 }
 
-/// Waits until all sessions are back; gives the most memory of each process meanwhile.
+/// Waits until all sessions have reconnected, and returns each process's peak memory meanwhile.
 async fn until_back(tally: &Tally, server: &ServerLoad, begun: Instant) -> Look {
     let mut peak = server.look();
     let mut last = (tally.state(), Instant::now());
@@ -129,7 +129,7 @@ async fn until_back(tally: &Tally, server: &ServerLoad, begun: Instant) -> Look 
     peak
 }
 
-/// Notes how one session fares.
+/// Records one session's disconnects and reconnects.
 async fn watch(mut events: Events, tally: Arc<Tally>, live: Arc<Live>) {
     let mut attempts = 0;
     while let Some(event) = events.next().await {
@@ -163,7 +163,7 @@ async fn watch(mut events: Events, tally: Arc<Tally>, live: Arc<Live>) {
 }
 
 impl Tally {
-    /// Broken, back, given up.
+    /// Returns the numbers of disconnected, reconnected and abandoned sessions.
     fn state(&self) -> (u64, u64, u64) {
         (
             self.broken.load(Ordering::Relaxed),
@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_count_from_the_end_of_the_node_and_the_last_one_is_told() {
+    fn reconnect_times_count_from_node_exit() {
         let begun = Instant::now();
         let tally = Tally::default();
         tally.broken.store(3, Ordering::Relaxed);

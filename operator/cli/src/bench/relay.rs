@@ -1,4 +1,4 @@
-//! One-to-one messages that are not stored (odType 5): only those who are online get them.
+//! The relay workload: one-to-one messages that are not stored (odType 5), and reach only online receivers.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -17,11 +17,11 @@ use tim_client::wire::structs::operation;
 use tim_client::{Client, Event};
 use tokio::sync::Notify;
 
-/// A window that nothing makes room in for this long is taken for lost and opened again.
+/// If a window stays full for this long, its messages count as lost and it is reset.
 const ROOM_MAX: Duration = Duration::from_secs(2);
 
-/// What a window makes one session send at most: a relayed message that a node refuses as one too many
-/// (`limits.session_requests_per_second`, 5,000 by default) is lost.
+/// Rate cap per session in closed-loop mode. A node drops relayed messages above `limits.session_requests_per_second`
+/// (5,000 by default).
 const WINDOW_MESSAGES_PER_SECOND_MAX: u32 = 4_900;
 
 struct RelayPair {
@@ -114,7 +114,7 @@ impl Sender {
             match self.client.send_stream(&self.to, text.into_bytes().into()).await {
                 Ok(()) => {
                     Live::raise(&self.pair.shared.live.sent);
-                    // Handed to the server's socket is all that a relayed message is ever acknowledged.
+                    // Relayed messages get no acknowledgement, so a successful write counts as one.
                     self.pair.shared.lane.lock().stored(number, None);
                 }
                 Err(error) => self.pair.shared.live.refuse(error.to_string()),
@@ -123,7 +123,8 @@ impl Sender {
         }
     }
 
-    /// When a node that has its own limits takes the message of that number; a rate that was asked for is kept all the same.
+    /// Returns the earliest time at which message `number` stays within the rate cap. An explicit `--rate` is not
+    /// capped.
     fn allowed(&self, number: u64) -> Instant {
         match self.pace {
             Pace::Rate { .. } => self.pair.shared.start,

@@ -1,4 +1,4 @@
-//! What a load has come to, for programs; [`lines`] is for people.
+//! The benchmark report as a document. [`lines`] renders it as text.
 
 mod lines;
 
@@ -13,7 +13,6 @@ use serde::Serialize;
 use std::sync::atomic::Ordering;
 use tim_client::Address;
 
-/// Version of the form.
 const SCHEMA_VERSION: u32 = 1;
 
 /// Benchmark report.
@@ -213,7 +212,7 @@ impl Checks {
         }
     }
 
-    /// Broken promises, in words.
+    /// Describes each violated delivery guarantee.
     pub(super) fn violations(&self) -> Vec<String> {
         [
             (self.lost, "lost"),

@@ -1,21 +1,22 @@
-//! Whether everything that was acknowledged in a room arrived at each of its members, once, in order, and when at the last.
+//! Checks that every acknowledged room message arrived at each member exactly once and in order, and times the last
+//! delivery.
 //!
-//! What [`super::checker`] keeps per pair would be too much for each of thousands of members: here it is eight bytes per
-//! message and member.
+//! The per-pair state of [`super::checker`] is too large for thousands of members. This takes eight bytes per message
+//! and member.
 
 use super::checker::Found;
 use super::measured::Times;
 use std::time::Duration;
 
-/// What stands for "has not arrived".
+/// Sentinel for a message that has not arrived.
 const MISSING: i64 = i64::MIN;
-/// What stands for "without a number".
+/// Sentinel for a message without a `mid`.
 const UNNUMBERED: i64 = i64::MIN + 1;
 
-/// What one member of a room has got.
+/// The messages that one room member has received.
 #[derive(Debug, Default)]
 pub(super) struct MemberLane {
-    /// The server's number of each message, by the sender's number.
+    /// The `mid` of each message, by sequence number.
     arrived: Vec<i64>,
     highest: Option<usize>,
     reconnected: bool,
@@ -25,7 +26,7 @@ pub(super) struct MemberLane {
 }
 
 impl MemberLane {
-    /// A message arrived; whether for the first time.
+    /// Records a delivery, and returns whether it is the first.
     pub(super) fn delivered(&mut self, sequence: u64, mid: Option<i64>) -> bool {
         if !self.stored(sequence, mid) {
             return false;
@@ -38,8 +39,8 @@ impl MemberLane {
         true
     }
 
-    /// The member has sent a message and knows that it is stored; whether it had not arrived before. Outcomes that come
-    /// together may be looked at in any order, which says nothing of the server's.
+    /// Records the acknowledgement of the member's own message, and returns whether it is the first. Order is not
+    /// checked, because acknowledgements that complete together are polled in any order.
     pub(super) fn stored(&mut self, sequence: u64, mid: Option<i64>) -> bool {
         let place = usize::try_from(sequence).unwrap_or(usize::MAX);
         let number = mid.unwrap_or(UNNUMBERED);
@@ -61,28 +62,28 @@ impl MemberLane {
         true
     }
 
-    /// The member's connection was made anew.
+    /// Records that the member has reconnected.
     pub(super) fn reconnected(&mut self) {
         self.reconnected = true;
     }
 }
 
-/// What all members of a room share.
+/// State shared by all members of a room.
 #[derive(Debug)]
 pub(super) struct RoomLane {
     members: u32,
-    /// The server's number of each acknowledged message, by the sender's number.
+    /// The `mid` of each acknowledged message, by sequence number.
     stored: Vec<i64>,
-    /// At how many members each message has arrived.
+    /// The number of members that each message has reached.
     arrivals: Vec<u32>,
-    /// From sending to each arrival.
+    /// Latency of each delivery.
     pub(super) delivery: Times,
-    /// From sending to the last arrival.
+    /// Latency of each message's last delivery.
     pub(super) last: Times,
 }
 
 impl RoomLane {
-    /// A room with so many members online.
+    /// `members` counts the online members.
     pub(super) fn new(members: u32) -> Self {
         Self {
             members,
@@ -93,7 +94,7 @@ impl RoomLane {
         }
     }
 
-    /// The server acknowledged a message, giving it a number.
+    /// Records an acknowledgement.
     pub(super) fn stored(&mut self, sequence: u64, mid: Option<i64>) {
         let place = usize::try_from(sequence).unwrap_or(usize::MAX);
         if self.stored.len() <= place {
@@ -104,7 +105,7 @@ impl RoomLane {
         }
     }
 
-    /// A message arrived at another member, so long after it was sent.
+    /// Records a delivery to one more member, `after` the message was sent.
     pub(super) fn arrived(&mut self, sequence: u64, after: Duration) {
         let place = usize::try_from(sequence).unwrap_or(usize::MAX);
         if self.arrivals.len() <= place {
@@ -119,7 +120,7 @@ impl RoomLane {
         }
     }
 
-    /// Whether everything acknowledged has arrived at everybody.
+    /// Returns whether every acknowledged message has reached every member.
     pub(super) fn is_complete(&self) -> bool {
         let mut places = self.stored.iter().enumerate();
         places.all(|(place, stored)| {
@@ -127,12 +128,11 @@ impl RoomLane {
         })
     }
 
-    /// Arrivals so far.
     pub(super) fn n_arrivals(&self) -> u64 {
         self.arrivals.iter().map(|n| u64::from(*n)).sum()
     }
 
-    /// What was found at the members.
+    /// Checks all members against the acknowledged messages.
     pub(super) fn found<'a>(&self, members: impl Iterator<Item = &'a MemberLane>) -> Found {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
         let mut found = Found {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn all_well() {
+    fn correct_delivery_has_no_findings() {
         let all: &[(u64, i64)] = &[(0, 1), (1, 2)];
         let found = found(all, &[all, all]);
         assert_eq!((found.stored, found.delivered), (2, 4));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_in_which_outcomes_are_looked_at_is_no_fault() {
+    fn acknowledgement_order_is_not_checked() {
         let mut room = RoomLane::new(1);
         let mut writer = MemberLane::default();
         for (sequence, mid) in [(1, 2), (0, 1)] {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_arrival_is_that_at_the_last_member() {
+    fn last_delivery_is_timed_at_last_member() {
         let mut room = RoomLane::new(2);
         room.stored(0, Some(1));
         room.arrived(0, Duration::from_millis(1));

@@ -1,5 +1,5 @@
-//! Rooms for a load: made and filled once and used again by later runs, since members beyond those who are online cost a
-//! password hash and a notice each.
+//! Creates and fills benchmark rooms. Later runs reuse them, because each offline member costs a password hash and a
+//! notification.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -13,23 +13,23 @@ use tim_client::wire::structs::{business, operation};
 use tim_client::wire::{ErrorCode, TimAck, TimMessage};
 use tim_client::{Advice, Event, SendError};
 
-/// Members that are being taken in, or that take what waited for them, at once.
+/// Maximum number of members that are added, or that fetch offline messages, concurrently.
 const AT_ONCE: usize = 256;
-/// Members who take others in side by side: a server answers one connection's requests one after the other.
+/// Maximum number of members that add others concurrently. A server handles one connection's requests serially.
 const FILLERS_MAX: usize = 32;
-/// Members whom the founder takes in alone.
+/// The founder adds fewer members than this alone.
 const FILLED_BY_ONE: usize = 200;
-/// How long the server may take to answer one request while a room is made. Some answer only when the member who was taken
-/// in has confirmed the notice, or could have.
+/// Timeout of one request during setup. Some servers respond only after the added member has confirmed the
+/// notification, or had time to.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
-/// How long a message to a remembered room may take.
+/// Timeout of the probe message to a reused room.
 const PROBE_MAX: Duration = Duration::from_secs(10);
-/// Whoever gets nothing of what waited for so long has got all of it: some servers do not say where it ends.
+/// Offline delivery counts as complete after this long without a message, since some servers do not mark its end.
 const QUIET_MAX: Duration = Duration::from_secs(5);
-/// How long all of what waited may take one member; the rest comes while messages do.
+/// Time limit for one member's offline messages. The rest arrive during the run.
 const WAITED_MAX: Duration = Duration::from_secs(30);
 
-/// The ids of the rooms; those that no earlier run has made, and those that are gone, are made.
+/// Returns the IDs of the rooms, creating those that do not exist.
 pub(super) async fn rooms(bench: &Bench<'_>) -> Outcome<Vec<String>> {
     let mut ids = Vec::new();
     for number in 0..usize::try_from(bench.arguments.rooms).unwrap_or(usize::MAX) {
@@ -52,12 +52,12 @@ pub(super) async fn rooms(bench: &Bench<'_>) -> Outcome<Vec<String>> {
     Ok(ids)
 }
 
-/// How many members of each room are online.
+/// Returns the number of online members per room.
 fn online(bench: &Bench<'_>) -> usize {
     usize::try_from(bench.arguments.members).unwrap_or(usize::MAX)
 }
 
-/// Whether a room still takes messages of its founder: the server may have begun anew since it was made.
+/// Returns whether a room still accepts its founder's messages. The server's data may have been reset.
 async fn is_there(bench: &Bench<'_>, number: usize, room: &str) -> Outcome<bool> {
     let first = number * online(bench);
     bench.ensure_accounts(first + 1).await?;
@@ -70,12 +70,12 @@ async fn is_there(bench: &Bench<'_>, number: usize, room: &str) -> Outcome<bool>
     founder.client.close().await;
     match sent {
         Ok(Err(SendError::Rejected(rejection))) => Ok(rejection.advice() != Advice::DoNotRetry),
-        // Whether it is there the load will show.
+        // Assume that it exists; the run will fail otherwise.
         _ => Ok(true),
     }
 }
 
-/// A new room with all its members.
+/// Creates a room with all its members.
 async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
     let online = online(bench);
     let server = |number: usize| bench.server(number);
@@ -87,7 +87,7 @@ async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
         .ids(first + 1..first + online, &server, known)
         .await?;
     let absent = usize::try_from(bench.arguments.absent).unwrap_or(usize::MAX);
-    // The same for all rooms: they are never online.
+    // All rooms share the same offline members.
     let rooms = usize::try_from(bench.arguments.rooms).unwrap_or(usize::MAX);
     let beyond = rooms * online;
     ids.extend(
@@ -132,7 +132,7 @@ async fn is_member(founder: &mut LoggedIn, room: &str, id: &str) -> Outcome<bool
     wait_for(founder, "listing a room's members", is_listed).await
 }
 
-/// An account joins the open room by itself.
+/// Makes an account join the open room by itself.
 async fn join(bench: &Bench<'_>, number: usize, room: &str) -> Outcome<()> {
     const WHAT: &str = "joining a room";
     let mut member = bench.log_in(number).await?;
@@ -182,7 +182,7 @@ async fn fill(
     Ok(())
 }
 
-/// A member takes accounts into a room.
+/// Adds accounts to a room through the member `by`.
 async fn fill_by(bench: &Bench<'_>, by: &mut LoggedIn, room: &str, ids: &[String]) -> Outcome<()> {
     let mut asked = ids.iter();
     let mut under_way = 0;
@@ -204,7 +204,7 @@ async fn fill_by(bench: &Bench<'_>, by: &mut LoggedIn, room: &str, ids: &[String
     }
 }
 
-/// The answer to a request about rooms.
+/// Waits for the response to a room request.
 pub(super) async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<TimAck> {
     let ack = |event: Event| match event {
         Event::Ack(ack) => Some(ack),
@@ -245,7 +245,7 @@ fn checked(ack: TimAck, request: i32, what: &str) -> Outcome<TimAck> {
     }
     let error = ack.error.clone().unwrap_or_default();
     let code = error.code.and_then(ErrorCode::from_number);
-    // A run that did not get to its end has taken it in.
+    // An interrupted run has already added the account.
     if matches!(code, Some(ErrorCode::HasExist | ErrorCode::Repeated)) {
         return Ok(ack);
     }
@@ -255,7 +255,7 @@ fn checked(ack: TimAck, request: i32, what: &str) -> Outcome<TimAck> {
     Err(refused(what, &why))
 }
 
-/// The members of each room who are online, the founder first.
+/// Logs in the online members of each room, the founder first.
 pub(super) async fn log_in(bench: &Bench<'_>, rooms: usize) -> Outcome<Vec<Vec<LoggedIn>>> {
     let online = online(bench);
     let all = rooms * online;
@@ -288,7 +288,7 @@ pub(super) async fn log_in(bench: &Bench<'_>, rooms: usize) -> Outcome<Vec<Vec<L
         .collect())
 }
 
-/// Takes what waited for a member, as clients do after a login, so that live messages do not queue behind it.
+/// Fetches a member's offline messages, as clients do after a login, so that live messages do not queue behind them.
 async fn take_what_waited(mut member: LoggedIn) -> LoggedIn {
     let until_the_end = async {
         member.client.request_offline().await.ok();

@@ -1,4 +1,4 @@
-//! Messages to rooms: stored once, delivered to every member, the sender included.
+//! The rooms workload: messages that are stored once and delivered to every member, including the sender.
 
 use super::accounts::LoggedIn;
 use super::arriving::{self, Inbox};
@@ -34,7 +34,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let (mut sending, mut silent) = (Vec::new(), Vec::new());
     let mut rooms = Vec::new();
     for (number, (id, mut members)) in ids.iter().zip(members).enumerate() {
-        // Kept, and never looked at: once its queue is full the client reads nothing.
+        // These stay connected but are never polled, so each stops reading once its event queue is full.
         silent.extend(members.split_off(readers(bench, members.len())));
         let room = Arc::new(Room::new(members.len(), &bench.live, period.start));
         if let Some(writer) = members.first() {
@@ -81,7 +81,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-/// How many of a room's members read; the one who writes always does.
+/// Returns how many of a room's members read. The sender always does.
 fn readers(bench: &Bench<'_>, members: usize) -> usize {
     let silent = usize::try_from(bench.arguments.silent).unwrap_or(usize::MAX);
     members.saturating_sub(silent).max(1).min(members)
@@ -118,7 +118,7 @@ impl Room {
         }
     }
 
-    /// What says that a message is stored is how it arrives at the sender.
+    /// Records an acknowledgement, which also counts as the delivery to the sender.
     fn stored(&self, sequence: u64, mid: Option<i64>, begun: Instant) {
         let arrived = self.members.first();
         let first = arrived.is_some_and(|member| member.lock().stored(sequence, mid));
@@ -143,7 +143,7 @@ impl Room {
     }
 }
 
-/// One member's place in a room.
+/// The inbox of one room member.
 struct Place {
     room: Arc<Room>,
     place: usize,

@@ -1,4 +1,4 @@
-//! Sends messages at a pace and takes their outcomes: the same for pairs and for rooms.
+//! Sends paced messages and collects their outcomes, for both pairs and rooms.
 
 use super::Bench;
 use super::measured::{Live, Times};
@@ -10,20 +10,20 @@ use std::time::{Duration, Instant};
 use tim_client::wire::TimMessage;
 use tim_client::{Client, Receipt, SendError, Sent};
 
-/// What the client itself may need to give a message up, beyond the time it has for the answer.
+/// Margin beyond the response timeout for the client to fail a message.
 const GIVING_UP: Duration = Duration::from_secs(1);
 
-/// When a load begins, changes and ends.
+/// The start, phase change and end of a run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Period {
     pub(super) start: Instant,
-    /// From when on echoes are told apart from those before.
+    /// The start of the second phase, whose latencies are recorded separately.
     pub(super) change: Option<Instant>,
     pub(super) end: Instant,
 }
 
 impl Period {
-    /// From now on, as long as asked for.
+    /// Returns a period that starts now and lasts for `--duration`.
     pub(super) fn of(bench: &Bench<'_>) -> Self {
         let start = Instant::now();
         Self {
@@ -34,12 +34,12 @@ impl Period {
     }
 }
 
-/// From sending to the echo.
+/// Send-to-acknowledgement latencies.
 #[derive(Debug)]
 pub(super) struct Echoes {
-    /// Of messages that were due before the change; all, without one.
+    /// Of the messages due before the phase change, or of all if there is none.
     pub(super) before: Times,
-    /// Of the others.
+    /// Of the messages due after the phase change.
     pub(super) after: Times,
 }
 
@@ -57,9 +57,9 @@ impl Echoes {
     }
 }
 
-/// Takes a sender's messages in order.
+/// Accepts a sender's messages in order.
 pub(super) trait Outlet {
-    /// Becomes a message's outcome.
+    /// Resolves to a message's outcome.
     type Receipt: Future<Output = Result<Sent, SendError>>;
 
     async fn submit(&self, message: TimMessage) -> Result<Self::Receipt, SendError>;
@@ -73,16 +73,16 @@ impl Outlet for Client {
     }
 }
 
-/// One who writes. `Stored` is told what was acknowledged: its number, the server's number, and since when it was under way.
+/// One sender. `Stored` is called for each acknowledged message with its sequence number, `mid` and start time.
 pub(super) struct Sender<To, Stored> {
     pub(super) client: To,
-    /// What every message is but for its text.
+    /// The template of every message; only the text differs.
     pub(super) message: TimMessage,
     pub(super) pace: Pace,
     pub(super) period: Period,
     pub(super) live: Arc<Live>,
     pub(super) payload_bytes: usize,
-    /// How long a message may be without an answer.
+    /// Response timeout per message.
     pub(super) answer_max: Duration,
     pub(super) stored: Stored,
 }
@@ -103,7 +103,7 @@ impl<To: Outlet, Stored: Fn(u64, Option<i64>, Instant)> Sender<To, Stored> {
                 Some((sequence, begun, outcome)) = under_way.next() => {
                     self.answered(sequence, begun, outcome, &mut echoes);
                 }
-                // A server that answers nothing any more does not prolong the run.
+                // An unresponsive server must not prolong the run.
                 () = sleep_until(due.or(Some(self.period.end))) => {
                     let Some(begun) = due else {
                         continue;
@@ -124,7 +124,7 @@ impl<To: Outlet, Stored: Fn(u64, Option<i64>, Instant)> Sender<To, Stored> {
                 self.answered(sequence, begun, outcome, &mut echoes);
             }
         };
-        // The client gives up by itself; this is for one that is stuck.
+        // The client times out by itself. This guards against a stuck client.
         if tokio::time::timeout(self.answer_max + GIVING_UP, rest)
             .await
             .is_err()
@@ -165,7 +165,7 @@ impl<To: Outlet, Stored: Fn(u64, Option<i64>, Instant)> Sender<To, Stored> {
 
 pub(super) async fn sleep_until(due: Option<Instant>) {
     match due {
-        // Less than a timer can tell: go on at once.
+        // Already due: skip the timer, whose resolution would delay it.
         Some(due) if due <= Instant::now() => {}
         Some(due) => tokio::time::sleep_until(due.into()).await,
         None => std::future::pending().await,

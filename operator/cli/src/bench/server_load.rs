@@ -1,17 +1,17 @@
-//! What the server's processes take of the machine, as far as they run here.
+//! Measures the memory and CPU time of server processes on this machine.
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::time::Duration;
 use tim_local::process::ProcessId;
 
-/// The processes to look at.
+/// The processes to measure.
 #[derive(Debug)]
 pub(super) struct ServerLoad {
     processes: Vec<ProcessId>,
 }
 
-/// One look.
+/// One sample.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Look {
     resident_bytes: Vec<(u32, u64)>,
@@ -47,7 +47,7 @@ pub struct ProcessMemory {
 }
 
 impl Look {
-    /// What the processes that still run took since an earlier look.
+    /// Returns the usage since `before` of the processes that are still running.
     fn since(self, before: &Self) -> ServerFigures {
         let grown = self.resident_bytes.iter().map(|(pid, bytes)| {
             let before = before.of(*pid).unwrap_or_default();
@@ -70,7 +70,7 @@ impl Look {
         all.find(|(other, _)| *other == pid).map(|(_, bytes)| *bytes)
     }
 
-    /// Takes over what is larger.
+    /// Raises each process's memory to its value in `other`, if that is higher.
     pub(super) fn raise_to(&mut self, other: &Self) {
         for (pid, bytes) in &mut self.resident_bytes {
             *bytes = other.of(*pid).map_or(*bytes, |seen| seen.max(*bytes));
@@ -79,7 +79,7 @@ impl Look {
 }
 
 impl ServerFigures {
-    /// With what the processor time was good for.
+    /// Adds the operations per CPU-second.
     pub(super) fn for_operations(self, operations: u64) -> Self {
         let measurable = self.processor_seconds > 0.0;
         Self {
@@ -109,7 +109,7 @@ impl ServerLoad {
         }
     }
 
-    /// What was taken since `before`; nothing if no process is known.
+    /// Returns the usage since `before`, or `None` if no process is measured.
     pub(super) fn since(&self, before: &Look) -> Option<ServerFigures> {
         if self.processes.is_empty() {
             return None;
@@ -117,7 +117,7 @@ impl ServerLoad {
         Some(self.look().since(before))
     }
 
-    /// The memory of each process: before, at most, and now.
+    /// Returns each process's initial, peak and current memory.
     pub(super) fn memory(&self, before: &Look, peak: &Look) -> Vec<ProcessMemory> {
         let now = self.look();
         let each = before.resident_bytes.iter();
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_has_ended_keeps_its_memory_of_before() {
+    fn exited_process_keeps_its_earlier_memory_samples() {
         let look = |bytes: &[(u32, u64)]| Look {
             resident_bytes: bytes.to_vec(),
             processor_times: Vec::new(),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_has_ended_hides_nothing_of_the_others() {
+    fn exited_process_does_not_offset_usage_of_others() {
         let look = |pids: &[(u32, u64)]| Look {
             resident_bytes: pids.iter().map(|(pid, number)| (*pid, number * 10)).collect(),
             processor_times: pids
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_told_per_second_of_processor_time() {
+    fn operations_are_reported_per_cpu_second() {
         let figures = |processor_seconds| ServerFigures {
             resident_bytes: Vec::new(),
             resident_bytes_grown: 0,

@@ -1,4 +1,4 @@
-//! Sessions that cost the tool as little as can be, so that it holds many.
+//! Sessions with minimal buffers, so that the tool can hold many.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -6,12 +6,12 @@ use super::measured::Live;
 use crate::failure::Outcome;
 use tim_client::{Options, ReconnectPolicy};
 
-/// So many as asked for, logged in, of one account each.
-/// Where nothing is said about coming back they spread over the nodes; else all are at the first one, and know the others.
+/// Logs in `--sessions` accounts. Without a reconnect policy they spread over the nodes. With one, all connect to the
+/// first node and can fail over to the others.
 pub(super) async fn log_in(bench: &Bench<'_>, reconnect: Option<ReconnectPolicy>) -> Outcome<Vec<LoggedIn>> {
     let count = bench.n_sessions();
     bench.ensure_accounts(count).await?;
-    // Turned by a multiple of their number, the first address stays the first.
+    // Rotating by a multiple of the node count keeps the first address first.
     let turns = match reconnect {
         Some(_) => bench.addresses.len(),
         None => 1,

@@ -1,6 +1,7 @@
-//! One-to-one messages at a fixed rate, first alone and then beside newcomers: accounts that are registered and log in for
-//! the first time, as fast as the server takes them. Each costs the server a password hash, and where it logs in at another
-//! node than it was registered at, two.
+//! The storm workload: one-to-one messages at a fixed rate, first alone and then during a flood of sign-ups.
+//!
+//! A sign-up is a registration and a first login, sent as fast as the server accepts them. It costs one password hash,
+//! or two if the login reaches another node.
 
 use super::measured::{Live, Times};
 use super::report::{Figures, Storm};
@@ -11,11 +12,11 @@ use crate::failure::Outcome;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::time::{Duration, Instant};
 
-/// Messages per second without `--rate`: enough for a p99, and far from what a server can do.
+/// Messages per second without `--rate`: enough for a p99, and far below a server's capacity.
 pub(super) const MESSAGES_PER_SECOND: u32 = 500;
-/// Newcomers under way at once.
+/// Maximum concurrent sign-ups.
 const AT_ONCE: usize = 32;
-/// How long newcomers under way at the end may take.
+/// Time limit for the sign-ups that are in flight at the end.
 const FINISH_MAX: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {
@@ -42,7 +43,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-/// The storm, and how many accounts it tried.
+/// Runs the sign-ups, and returns their results and the number of accounts attempted.
 async fn newcomers(bench: &Bench<'_>, begin: Instant, end: Instant) -> (Storm, usize) {
     sleep_until(Some(begin)).await;
     let first = bench.accounts.n_known();
@@ -87,7 +88,7 @@ async fn newcomer(bench: &Bench<'_>, number: usize) -> Result<Duration, String> 
         bench.adjust(options);
         options.reconnect = None;
     };
-    // Where there is another node it does not know the password yet.
+    // Log in at the next node, which has not cached the password.
     let logged_in = bench
         .accounts
         .log_in(number, bench.server(number + 1), &adjust)

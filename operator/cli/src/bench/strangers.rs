@@ -1,7 +1,7 @@
-//! Connections that never log in, held open beside a load: what a server's users notice of them.
+//! Holds unauthenticated connections open during a run, to measure their effect on users.
 //!
-//! One in three sends nothing, one half of a request, and one opens a WebSocket and is silent then. Whoever is cut off comes
-//! again.
+//! A third send nothing, a third send half a request, and a third open a WebSocket and then stay idle. A closed
+//! connection is reopened.
 
 use super::measured::Live;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-/// A stranger that was refused comes again so much later.
+/// Delay before a refused connection is reopened.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// Strangers that come in one second until all are there.
+/// Connections opened per second during the ramp-up.
 const PER_SECOND: u64 = 2_000;
 
-/// All strangers of a run; they go when it is dropped.
+/// The unauthenticated connections of a run. Dropping it closes them.
 #[derive(Debug)]
 pub(super) struct Strangers {
     _tasks: JoinSet<()>,
@@ -25,7 +25,7 @@ pub(super) struct Strangers {
 }
 
 impl Strangers {
-    /// So many strangers, spread over the addresses; back when most are there or have been refused.
+    /// Opens `count` connections, spread over the addresses. Returns at the end of the ramp-up.
     pub(super) async fn come(count: u32, addresses: &[Address], live: &Arc<Live>) -> Self {
         let open = Arc::new(AtomicU64::new(0));
         let mut tasks = JoinSet::new();
@@ -47,7 +47,7 @@ impl Strangers {
         Self { _tasks: tasks, open }
     }
 
-    /// How many are connected now.
+    /// Returns the number of open connections.
     pub(super) fn n_open(&self) -> u64 {
         self.open.load(Ordering::Relaxed)
     }
@@ -71,7 +71,7 @@ async fn stranger(address: Address, number: u64, wait: Duration, counted: (Arc<A
     }
 }
 
-/// What a stranger says before it falls silent.
+/// Returns what a connection sends before it goes idle.
 fn opening(number: u64, address: &Address) -> String {
     let request = format!(
         "GET /tim HTTP/1.1\r\nHost: {0}:{1}\r\nOrigin: http://{0}:{1}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\

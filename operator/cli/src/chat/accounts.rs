@@ -1,6 +1,6 @@
-//! Accounts that this program has made: their passwords in a file that only its owner can read.
+//! The accounts that the CLI has registered, with their passwords in an owner-only file.
 //!
-//! A password is random, made once per account and never shown; for a chat on a laptop nobody has to think of one.
+//! Passwords are random and never displayed, so that a local chat needs none from the user.
 
 use crate::failure::{Failure, Outcome};
 use serde::{Deserialize, Serialize};
@@ -12,16 +12,15 @@ use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{AccountError, Credentials, Server, register};
 use tim_local::file::{FileError, Readers, create_folder, read_optional, write_atomically};
 
-/// Characters of a password: 62 to the power of this is far beyond guessing.
+/// Length of a generated password, in alphanumeric characters.
 const PASSWORD_CHARACTERS: usize = 24;
-/// All accounts of this program are in the empty domain.
+/// The CLI uses only the empty domain.
 pub(super) const DOMAIN: &str = "";
 
-/// One account.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     password: String,
-    /// Its id at the server.
+    /// The account's ID on the server.
     pub node: String,
 }
 
@@ -41,12 +40,12 @@ pub struct Accounts {
     /// Distinguishes servers in a file that serves several; empty for the file of a local cluster.
     server: String,
     accounts: BTreeMap<String, Account>,
-    /// Two programs that register at the same time do so one after the other.
+    /// Serialises registrations by concurrent processes.
     _lock: File,
 }
 
 impl Accounts {
-    /// The accounts of the file for that server; the file need not exist.
+    /// Locks and reads the file's accounts for `server`. The file need not exist.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -71,22 +70,22 @@ impl Accounts {
         })
     }
 
-    /// The id of an account of the file for that server. The file is replaced as a whole, so no lock is needed.
+    /// Returns the ID of an account in the file. No lock is needed, because the file is replaced atomically.
     pub fn id_of(path: &Path, server: &str, name: &str) -> Option<String> {
         let mut accounts = read(path).ok()?;
         accounts.remove(&key(server, name)).map(|account| account.node)
     }
 
-    /// An account that this program has made.
+    /// Returns an account that the CLI has registered.
     pub fn get(&self, name: &str) -> Option<&Account> {
         self.accounts.get(&key(&self.server, name))
     }
 
-    /// Makes the account; one of the file again with the same password, where the server has forgotten it. Nothing where
-    /// somebody else has made it, or those who make accounts are elsewhere: then only its owner knows the password.
+    /// Registers the account, reusing its stored password if the server has lost it. Returns `None` if another user has
+    /// the name or accounts are managed externally.
     ///
     /// # Errors
-    /// The server does not answer, or takes no account of that name.
+    /// The server does not respond, or rejects the name.
     pub async fn register(&mut self, server: &Server, name: &str) -> Outcome<Option<Account>> {
         let password = self
             .get(name)
@@ -114,12 +113,10 @@ impl Accounts {
 }
 
 impl Account {
-    /// The generated password.
     pub(super) fn password(&self) -> &str {
         &self.password
     }
 
-    /// How it logs in.
     pub fn credentials(&self, name: &str) -> Credentials {
         Credentials::password(name, &self.password, DOMAIN)
     }
@@ -139,7 +136,7 @@ fn key(server: &str, name: &str) -> String {
     }
 }
 
-/// Whether a registration was refused since accounts are made by others: this one, or all of them.
+/// Returns whether a registration was refused because the name is taken or accounts are managed externally.
 fn is_of_others(code: Option<ErrorCode>) -> bool {
     matches!(code, Some(ErrorCode::HasExist | ErrorCode::Interface))
 }

@@ -1,14 +1,14 @@
-//! What a line that begins with a slash asks for. A line that begins with two is text with one.
+//! Parses slash commands. A line that begins with two slashes is text that begins with one.
 
-/// Messages that `/history` shows without a number.
+/// Number of messages that `/history` shows by default.
 const HISTORY_DEFAULT: u32 = 10;
-/// Most that it shows.
+/// Maximum number of messages that `/history` shows.
 pub(super) const HISTORY_MAX: u32 = 100;
 
 const ROOM_USAGE: &str =
     "/room new [--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, leave, or list";
 
-/// What `/help` says, a line each.
+/// The lines of `/help`.
 pub(super) const HELP: [&str; 28] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
@@ -43,13 +43,13 @@ pub(super) const HELP: [&str; 28] = [
 /// A typed line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Line {
-    /// To be sent.
+    /// A message to send.
     Text(String),
-    /// Take back a message, the last one without a number.
+    /// Revoke a message, by default the last one.
     Back(Option<i64>),
     /// Burn a message.
     Burn(i64),
-    /// Show so many messages.
+    /// Show this many messages.
     History(u32),
     /// List the imported conversations, or show one.
     Archive(Option<String>),
@@ -57,23 +57,18 @@ pub(super) enum Line {
     Keys(KeysLine),
     /// List or change private names.
     Name(NameLine),
-    /// Change the password.
     Password,
-    /// Delete the account.
     DeleteAccount,
     /// List the friends.
     Friends,
     /// Manage requests and blocks, or change the peer.
     Contact(ContactLine),
-    /// Rooms.
     Room(RoomLine),
-    /// Tell friends.
+    /// Send a status to all friends.
     Status(String),
-    /// Say what there is.
     Help,
-    /// Leave.
     Quit,
-    /// Not understood, and why.
+    /// An invalid command, with the error message.
     Wrong(String),
 }
 
@@ -111,7 +106,6 @@ pub(super) enum KeysLine {
     Verified(Option<String>),
     /// Accept the shown fingerprint in place of the pinned one.
     Accept(Option<String>),
-    /// List the devices.
     Devices,
     /// Remove the device with this number in the list.
     RemoveDevice(i64),
@@ -128,30 +122,30 @@ pub(super) enum NameLine {
     },
 }
 
-/// What of rooms a line asks for.
+/// A `/room` command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RoomLine {
-    /// Make one about this.
+    /// Create a room with this topic.
     New(String),
     /// Create an encrypted room with this topic.
     NewEncrypted(String),
     /// Remove this account.
     Remove(String),
-    /// Join this one, and talk there.
+    /// Join this room and switch to it.
     Join(String),
-    /// Decline the invitation to this one.
+    /// Decline the invitation to this room.
     Decline(String),
-    /// Take this account in.
+    /// Add this account.
     Add(String),
-    /// Leave the one that is talked in.
+    /// Leave the current room.
     Leave,
-    /// Which there are.
+    /// List the user's rooms.
     List,
-    /// Talk to the other side again.
+    /// Return to the chat with the peer.
     Back,
 }
 
-/// Reads a typed line.
+/// Parses a typed line.
 pub(super) fn read(line: &str) -> Line {
     let Some(command) = line.strip_prefix('/') else {
         return Line::Text(line.to_owned());
@@ -260,13 +254,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_text_and_two_slashes_are_one() {
+    fn double_slash_escapes_a_command() {
         assert_eq!(read("hello /there"), Line::Text("hello /there".into()));
         assert_eq!(read("//etc/passwd"), Line::Text("/etc/passwd".into()));
     }
 
     #[test]
-    fn commands_and_what_is_wrong_with_them() {
+    fn commands_parse_or_report_their_error() {
         assert_eq!(read("/back"), Line::Back(None));
         assert_eq!(read("/back #12"), Line::Back(Some(12)));
         assert_eq!(read("/burn 7"), Line::Burn(7));

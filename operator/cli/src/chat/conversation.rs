@@ -1,12 +1,12 @@
-//! The lines that were typed, in order: at most one is on its way, so that none overtakes another. Each goes where it was
-//! typed, wherever one talks by then.
+//! The queue of typed lines. At most one is in flight, which keeps them in order. Each goes to the conversation in
+//! which it was typed, even if the user has switched since.
 
 use std::collections::VecDeque;
 
-/// The room that a line goes to; nothing for the other side of the chat.
+/// The room that a line goes to, or `None` for the peer.
 pub(super) type Conversation = Option<String>;
 
-/// A line, and where it was typed.
+/// A line, and the conversation in which it was typed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Typed {
     pub(super) conversation: Conversation,
@@ -34,22 +34,22 @@ impl Typed {
     }
 }
 
-/// Lines without an outcome.
+/// The lines that have no outcome yet.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     lines: VecDeque<Typed>,
-    /// Place of the line that is on its way.
+    /// Index of the line in flight.
     on_its_way: Option<usize>,
-    /// Lines to the other side wait: one was refused since the two are not friends yet.
+    /// Whether lines to the peer are held, because one was refused for lack of friendship.
     waits_for_friend: bool,
-    /// The two may have become friends since the line on its way was sent.
+    /// Whether the friendship may have changed since the line in flight was sent.
     is_outdated: bool,
-    /// That was told.
+    /// Whether that refusal has been reported.
     is_told: bool,
 }
 
 impl Outbox {
-    /// A line was typed.
+    /// Queues a typed line.
     pub(super) fn push(&mut self, conversation: Conversation, text: String) {
         self.lines.push_back(Typed {
             conversation,
@@ -92,17 +92,17 @@ impl Outbox {
         self.lines.get(self.on_its_way?)
     }
 
-    /// Whether the peer has refused a line, and has taken none since.
+    /// Returns whether the peer has refused a line, and has accepted none since.
     pub(super) fn is_held(&self) -> bool {
         self.is_told
     }
 
-    /// Whether nothing is lost by exiting now.
+    /// Returns whether every queued line is on disk, so that exiting loses nothing.
     pub(super) fn is_kept(&self) -> bool {
         self.lines.iter().all(|line| line.keeping == Keeping::Kept)
     }
 
-    /// The line to send now; it is on its way then.
+    /// Returns the next line to send, and marks it as in flight.
     pub(super) fn next(&mut self) -> Option<Typed> {
         if self.on_its_way.is_some() {
             return None;
@@ -113,36 +113,35 @@ impl Outbox {
         self.lines.get(place).cloned()
     }
 
-    /// Whether the line on its way goes to the other side.
+    /// Returns whether the line in flight goes to the peer.
     pub(super) fn is_for_peer(&self) -> bool {
         self.in_flight().is_some_and(Typed::is_for_peer)
     }
 
-    /// The line on its way has its outcome; gives it.
+    /// Removes and returns the line in flight, which has its outcome.
     pub(super) fn finished(&mut self) -> Option<Typed> {
         let line = self.lines.remove(self.on_its_way.take()?)?;
         self.is_told &= !line.is_for_peer();
         Some(line)
     }
 
-    /// The line on its way was refused since the two are not friends. Says whether that is news: it is tried again and again.
+    /// Requeues the line in flight, which was refused for lack of friendship. Returns whether to report that, which is
+    /// only the first time.
     pub(super) fn not_friends(&mut self) -> bool {
         self.on_its_way = None;
         self.waits_for_friend = !self.is_outdated;
         !std::mem::replace(&mut self.is_told, true)
     }
 
-    /// The two may be friends now: what waits for that is tried again.
+    /// Releases the held lines, because the two may have become friends.
     pub(super) fn try_again(&mut self) {
         (self.waits_for_friend, self.is_outdated) = (false, true);
     }
 
-    /// Whether lines wait for a friendship.
     pub(super) fn waits_for_friend(&self) -> bool {
         self.waits_for_friend
     }
 
-    /// How many lines have no outcome.
     pub(super) fn len(&self) -> usize {
         self.lines.len()
     }
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_leave_one_after_the_other() {
+    fn one_line_is_in_flight_at_a_time() {
         let mut outbox = texts_to_peer(&["one", "two"]);
         assert_eq!(next(&mut outbox).as_deref(), Some("one"));
         assert_eq!(outbox.next(), None, "the first has no outcome yet");
@@ -178,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_refused_for_want_of_friendship_keeps_its_place() {
+    fn line_refused_for_non_friend_keeps_its_position() {
         let mut outbox = texts_to_peer(&["one", "two"]);
         outbox.next();
         assert!(outbox.not_friends());
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_goes_where_it_was_typed_and_rooms_wait_for_no_friendship() {
+    fn room_lines_bypass_held_peer_lines() {
         let mut outbox = texts_to_peer(&["for bob"]);
         outbox.push(Some("garden".into()), "for all".into());
         outbox.next();

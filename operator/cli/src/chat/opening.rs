@@ -34,14 +34,14 @@ pub(super) enum Purpose<'a> {
 #[derive(Clone)]
 pub(super) struct Password {
     pub(super) text: String,
-    /// The user has never seen it.
+    /// Whether the CLI generated it, so that the user has never seen it.
     pub(super) is_generated: bool,
 }
 
 pub(super) struct Login {
     pub(super) client: Client,
     pub(super) events: Events,
-    /// With whether another process has the device file open.
+    /// The flag is whether another process has the device file open.
     pub(super) encryption: Option<(Encryption, bool)>,
     pub(super) password: Password,
 }
@@ -52,8 +52,8 @@ struct Attempt<'a> {
     purpose: Purpose<'a>,
 }
 
-/// Logs in: with the password that was given, or with the one that this program has made with the account, now or before.
-/// For an account that somebody else has made its owner is asked.
+/// Logs in with the supplied password, or else a generated one, registering the account if needed. Prompts for the
+/// password of an account that was registered elsewhere.
 pub(super) async fn open(
     terminal: &Terminal,
     place: &Place,
@@ -80,13 +80,13 @@ impl Attempt<'_> {
         !matches!(self.purpose, Purpose::Export | Purpose::Owner)
     }
 
-    /// As an account that this program has made; nothing where the name is somebody else's.
+    /// Logs in with a generated password. Returns `None` if the CLI does not own the account and cannot register it.
     async fn with_own_account(&self, place: &Place) -> Outcome<Option<Login>> {
         let (file, server) = place.accounts_file();
         let mut accounts = Accounts::open(&file, &server)?;
         if let Some(account) = accounts.get(self.name) {
             match self.connect(account.password(), true).await {
-                // Its data are new, or the name is somebody else's since.
+                // The server's data was reset, or another user has taken the name since.
                 Err(Error::Connect(ConnectError::LoginRefused(rejection))) if is_unknown(&rejection) => {}
                 outcome => return outcome.map(Some).map_err(|error| self.failure(&error)),
             }
@@ -101,7 +101,7 @@ impl Attempt<'_> {
         login.map(Some).map_err(|error| self.failure(&error))
     }
 
-    /// With a password that its owner knows; a name that nobody has is registered with it.
+    /// Logs in with the user's password, registering the name if it is free.
     async fn with_password(&self, password: &str) -> Outcome<Login> {
         let name = self.name;
         let refused = match self.connect(password, false).await {
@@ -171,7 +171,7 @@ pub(super) fn options(server: &Server, name: &str, password: &str) -> Options {
     }
 }
 
-/// Whether name and password do not belong together there. An account that is blocked is known.
+/// Returns whether the rejection means an unknown name or a wrong password, as opposed to a blocked account.
 fn is_unknown(rejection: &Rejection) -> bool {
     let code = matches!(
         rejection.code(),

@@ -1,6 +1,6 @@
-//! Passwords of people, as opposed to those that this program makes: given beforehand by scripts, or asked for.
+//! Reads a user's password from a file, the environment or a prompt.
 //!
-//! None is taken from the command line, which other users of the machine can read, and none is kept.
+//! It is never stored, and never taken from the command line, which other users of the machine can read.
 
 use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
@@ -9,13 +9,13 @@ use std::io::{BufRead, BufReader, stdin};
 use std::path::Path;
 use tim_catalogue::command_line;
 
-/// The variable that scripts may give a password in.
+/// The environment variable with the password.
 const VARIABLE: &str = "TIM_PASSWORD";
-/// How to give one where nobody can be asked.
+/// The remedy if a prompt is impossible.
 const REMEDY: &str = "choose another name with --as, or supply the password in TIM_PASSWORD or with \
  --password-file FILE (- for standard input)";
 
-/// The password that was given beforehand: the first line of a file, or of standard input for `-`; else the variable's.
+/// Returns the first line of `file` (standard input for `-`), or else the value of [`VARIABLE`].
 ///
 /// # Errors
 /// The file cannot be read, or begins with an empty line.
@@ -28,7 +28,7 @@ pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
     let refused = |why: &str| Failure::usage(format!("--password-file {}: {why}", file.display()));
     let mut line = String::new();
     let read = if file == Path::new("-") {
-        // What follows the first line stays in the buffer of the process, for the chat.
+        // The rest of the input stays in the shared buffer, for the chat.
         stdin().lock().read_line(&mut line)
     } else {
         std::fs::File::open(file).and_then(|file| BufReader::new(file).read_line(&mut line))
@@ -41,10 +41,10 @@ pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
     Ok(Some(password.to_owned()))
 }
 
-/// Asks for the password of an account that somebody else has made, without showing what is typed.
+/// Prompts for an account's password without echo.
 ///
 /// # Errors
-/// Nobody can be asked.
+/// There is no terminal.
 pub(super) async fn ask(terminal: &Terminal, name: &str) -> Outcome<String> {
     let password = prompt(terminal, &format!("Password for {name}:")).await?;
     password.ok_or_else(|| {
@@ -60,7 +60,7 @@ pub(super) async fn prompt(terminal: &Terminal, question: &str) -> Outcome<Optio
         return Ok(None);
     }
     terminal.message(question);
-    // A thread of its own reads, so that Ctrl-C ends the command; what is typed is shown again then, too.
+    // Read on another thread, so that Ctrl-C can end the command and restore the echo.
     let read = tokio::task::spawn_blocking(|| {
         let mut line = String::new();
         stdin().lock().read_line(&mut line).map(|_| line)
@@ -70,7 +70,7 @@ pub(super) async fn prompt(terminal: &Terminal, question: &str) -> Outcome<Optio
     Ok(Some(line.trim_end_matches(['\r', '\n']).to_owned()))
 }
 
-/// A terminal that does not show what is typed, until this is dropped.
+/// Disables the terminal's echo until it is dropped.
 pub(super) struct Hidden(Termios);
 
 impl Hidden {
@@ -78,7 +78,7 @@ impl Hidden {
         let before = tcgetattr(stdin()).ok()?;
         let mut hidden = before.clone();
         hidden.local_flags.remove(LocalFlags::ECHO);
-        // The line break that ends it.
+        // Still echo the final line break.
         hidden.local_flags.insert(LocalFlags::ECHONL);
         tcsetattr(stdin(), SetArg::TCSAFLUSH, &hidden).ok()?;
         Some(Self(before))
@@ -87,7 +87,7 @@ impl Hidden {
 
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // A terminal that has gone shows nothing anyway.
+        // Fails only if the terminal is gone.
         let _ = tcsetattr(stdin(), SetArg::TCSANOW, &self.0);
     }
 }

@@ -1,25 +1,25 @@
-//! Whose id is whose: people type names, servers know ids.
+//! Resolves the account names that users type to the IDs that servers use.
 //!
-//! Servers make ids of names alike unless they are configured otherwise. Whether this one does is seen from the account that
-//! is logged in: its name and its id are both known.
+//! Servers derive IDs from names in the same way unless configured otherwise. The logged-in account, whose name and ID
+//! are both known, reveals this server's scheme.
 
 use super::Place;
 use super::accounts::{Accounts, DOMAIN};
 use tim_client::network::{is_address, read_address};
 use tim_client::wire::IdScheme;
 
-/// Fewest characters of a text that is taken for an id: one account in a hundred thousand has a shorter one, but one short
-/// name in 256 would pass for an id.
+/// Minimum length of a text that is treated as an ID. One account in 100,000 has a shorter ID, but one short name in
+/// 256 would pass for one.
 const ID_CHARACTERS_MIN: usize = 9;
 
-/// How ids follow from names at a server.
+/// How a server derives IDs from names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Naming {
-    /// They are the names.
+    /// IDs equal names.
     Names,
-    /// As everywhere.
+    /// By the default [`IdScheme`].
     Usual,
-    /// By a secret of its own.
+    /// With a secret that the client does not know.
     Secret,
     /// The account is an address, and so are its contacts.
     Addresses,
@@ -38,12 +38,12 @@ impl Naming {
         }
     }
 
-    /// The id of whoever is called so; nothing where names do not tell it.
+    /// Returns the ID for `name`, or `None` if it cannot be derived.
     fn id(self, name: &str) -> Option<String> {
         let usual = IdScheme::default();
         match self {
             Self::Names => Some(name.to_owned()),
-            // Nobody is given to others by taking a name that looks like somebody else's id.
+            // Prefer the ID, so that registering a name that equals another account's ID cannot capture its messages.
             Self::Usual if name.len() >= ID_CHARACTERS_MIN && usual.is_valid(name) => Some(name.to_owned()),
             Self::Usual => Some(usual.account_id(name, DOMAIN)),
             Self::Secret | Self::Addresses => None,
@@ -51,25 +51,25 @@ impl Naming {
     }
 }
 
-/// The people of one server, as seen from one account.
+/// Resolves names on one server.
 pub(super) struct People<'a> {
     place: &'a Place,
     naming: Naming,
 }
 
 impl<'a> People<'a> {
-    /// Seen from the account of that name, which has that id.
+    /// Detects the server's scheme from the logged-in account's name and ID.
     pub(super) fn seen_from(place: &'a Place, name: &str, id: &str) -> Self {
         let naming = Naming::seen_from(name, id);
         Self { place, naming }
     }
 
-    /// Whether people have to be named by their ids, unless they chat from this machine.
+    /// Returns whether users must be named by ID, except those registered from this machine.
     pub(super) fn names_tell_nothing(&self) -> bool {
         self.naming == Naming::Secret
     }
 
-    /// The id of somebody; the text itself where nothing better is known yet.
+    /// Returns the ID for a name, or the text itself if it cannot be resolved yet.
     pub(super) fn id(&self, name: &str) -> String {
         if self.naming == Naming::Addresses {
             return read_address(name).unwrap_or_else(|_| name.to_owned());
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_names_become_ids_is_seen_from_the_own_account() {
+    fn id_scheme_is_detected_from_own_account() {
         let usual = IdScheme::default();
         let alice = usual.account_id("alice", DOMAIN);
         assert_eq!(Naming::seen_from("alice", &alice), Naming::Usual);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_taken_as_it_is_and_a_short_name_never_for_one() {
+    fn id_is_kept_and_short_name_is_never_an_id() {
         assert!(IdScheme::default().is_valid("bob"), "by chance");
         let bob = IdScheme::default().account_id("bob", DOMAIN);
         assert_eq!(Naming::Usual.id("bob"), Some(bob.clone()));

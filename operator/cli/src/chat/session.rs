@@ -1,4 +1,4 @@
-//! One person's side of a chat: input lines, events of the client, and what both make of the screen.
+//! The chat loop: handles input lines and client events, and prints the conversation.
 //!
 //! ```text
 //!   opening ──▶ session ◀── typed (lines)
@@ -49,16 +49,15 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 type SendResult = Result<(Sent, Vec<Member>), encryption::Error>;
 type InFlight = Option<(Instant, BoxFuture<'static, SendResult>)>;
 
-/// How often a friendship that is not mutual yet, or with somebody who is not there yet, is tried again.
+/// Retry interval of a friend request that is unanswered or whose account does not exist yet.
 const FRIEND_INTERVAL: Duration = Duration::from_secs(2);
-/// After the input has ended, what was typed may take this long to be stored.
+/// Time limit for storing the queued lines after the input has ended.
 const FINISH_MAX: Duration = Duration::from_secs(30);
 /// The time limit for storing read positions, and for storing keys before the exit.
 const MARK_READ_MAX: Duration = Duration::from_secs(2);
 const KEPT: &str =
     "your lines are kept; run tim chat again on this machine to send them once the peer has accepted";
 
-/// What the session knows.
 struct Session<'a> {
     terminal: &'a Terminal,
     client: Client,
@@ -66,11 +65,11 @@ struct Session<'a> {
     /// Empty without a peer, as is `peer_node`.
     peer: String,
     peer_node: String,
-    /// The other side has no account yet.
+    /// Whether the peer has no account yet.
     peer_is_missing: bool,
-    /// Where others come in by a browser.
+    /// URL of the browser chat page.
     chat_page: String,
-    /// The room that is talked in, in place of the other side.
+    /// The current room, which replaces the peer as the recipient.
     room: Conversation,
     /// The room that is being joined.
     joining: Option<String>,
@@ -93,7 +92,7 @@ struct Session<'a> {
     is_changing_password: bool,
     /// Set once the login is no longer valid.
     is_logged_out: bool,
-    /// Numbers of the last messages that were stored from here; each conversation counts its own.
+    /// The `mid` of the last message sent from this session, per conversation.
     last_own: HashMap<Conversation, i64>,
     /// The newest `mid` shown in each conversation since the read positions were last stored.
     shown: HashMap<Chat, i64>,
@@ -106,7 +105,7 @@ struct Session<'a> {
     lost: Option<Instant>,
 }
 
-/// Names of account ids.
+/// Display names by account ID.
 struct Names {
     known: Vec<(String, String)>,
     /// Those from the vault, which take precedence.
@@ -126,7 +125,7 @@ impl Names {
             .map_or_else(|| display_address(node), |(_, name)| name.clone())
     }
 
-    /// The id of a name that is known; anything else is an id.
+    /// Returns the ID for a known name. Any other text is treated as an ID.
     fn node<'a>(&'a self, name: &'a str) -> &'a str {
         (self.private.iter().chain(&self.known))
             .find(|(_, known)| known == name)
@@ -134,7 +133,7 @@ impl Names {
     }
 }
 
-/// Runs until the input ends or the connection does for good.
+/// Runs until the input ends or the connection closes permanently.
 pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArguments) -> Outcome {
     let (account, peer) = (arguments.login.account.as_str(), arguments.peer.as_deref());
     let key_files = KeyFiles::of(&place, &arguments.login);
@@ -240,7 +239,7 @@ impl Session<'_> {
             self.note(contacts::NO_PEER);
         }
         self.befriend().await;
-        // What waited is asked for before anything is typed, so that it is read first.
+        // Request offline messages before reading input, so that they are shown first.
         self.client.request_offline().await.ok();
         self.start_encryption().await;
         let mut input = BufReader::new(tokio::io::stdin()).lines();
@@ -269,7 +268,7 @@ impl Session<'_> {
                         self.terminal.erase_typed(&line);
                         Box::pin(self.typed(&line)).await;
                     }
-                    // An input that cannot be read has ended.
+                    // Treat a read error as the end of the input.
                     Ok(None) | Err(_) => self.input_ended = Some(Instant::now()),
                 },
                 event = events.next() => match event {
@@ -302,7 +301,8 @@ impl Session<'_> {
         }
     }
 
-    /// Over once the input has ended, nothing typed is without an outcome, and what waited was shown.
+    /// Returns the outcome once the input has ended, every line has an outcome, and the offline messages have been
+    /// shown.
     fn is_over(&self) -> Option<Outcome> {
         let since = self.input_ended?;
         let is_idle = self.outbox.len() == 0 && !self.is_changing_password;
@@ -311,7 +311,7 @@ impl Session<'_> {
         }
         let is_kept = self.outbox.is_held() && self.outbox.is_kept() && !self.is_changing_password;
         let is_late = since.elapsed() >= FINISH_MAX;
-        // A script's peer may be just starting, so only a person does not wait for it.
+        // A script waits for its peer, which may be just starting. An interactive user does not.
         if is_kept && self.has_quit && (is_late || self.terminal.can_ask()) {
             self.note(KEPT);
             return Some(Ok(Exit::Done));
@@ -328,7 +328,7 @@ impl Session<'_> {
         Some(Err(if is_kept { failure.remedy(KEPT) } else { failure }))
     }
 
-    /// Who was not there, or has not agreed, may be and may have now.
+    /// Repeats the friend request and retries held lines, since the peer may have registered or accepted meanwhile.
     async fn ask_again(&mut self) {
         let is_missing = std::mem::take(&mut self.peer_is_missing);
         if let Some(address) = &self.address {
@@ -347,7 +347,7 @@ impl Session<'_> {
         self.outbox.try_again();
     }
 
-    /// The other side has no account there. Said once; it is asked again by the timer.
+    /// Records that the peer has no account, and reports it once. The timer retries.
     fn peer_is_missing(&mut self) {
         self.peer_is_missing = true;
         if std::mem::replace(&mut self.missing_said, true) {
@@ -376,7 +376,7 @@ impl Session<'_> {
         }
         // A friend request to another cluster cannot carry text.
         let greeting = if self.address.is_some() { "" } else { "hello" };
-        // Without a connection it is asked for again by the timer, or after the next connection.
+        // Without a connection, the timer or the next reconnect repeats the request.
         let sent = self.client.add_friend(&self.peer_node, greeting).await;
         self.set_asked(sent.is_ok());
     }
@@ -508,7 +508,7 @@ impl Session<'_> {
     }
 }
 
-/// The outcome of the message on its way; pending for ever while there is none.
+/// Waits for the outcome of the message in flight. Never completes if there is none.
 async fn outcome(on_its_way: &mut InFlight) -> (Instant, SendResult) {
     match on_its_way {
         Some((sent, receipt)) => {

@@ -1,5 +1,5 @@
-//! Whom to trust at the nodes of a local cluster whose listener shows a certificate that others have issued: it may be for
-//! another name than this machine's, by an authority that nobody here knows. The cluster's own files say which it is.
+//! Certificate pinning for a local cluster whose listener has an externally issued certificate. That certificate may
+//! name another host or come from an unknown CA, so it is pinned from the cluster's own files.
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -8,17 +8,17 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
-/// Believes one certificate, whatever it is for, and besides what the authorities vouch for.
+/// Accepts the pinned certificate for any host name, and otherwise verifies against the CAs.
 #[derive(Debug)]
 struct Known {
     certificate: CertificateDer<'static>,
     others: Arc<WebPkiServerVerifier>,
 }
 
-/// Trust in the authorities, and in the first of the certificates; all in PEM.
+/// Returns a TLS configuration that trusts `authorities` and pins the first certificate in `certificate`. Both are PEM.
 ///
 /// # Errors
-/// One of the texts holds no certificate.
+/// One of the texts contains no certificate.
 pub(super) fn trusting(authorities: &[u8], certificate: &[u8]) -> Result<Arc<ClientConfig>, String> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(authorities) {

@@ -1,4 +1,4 @@
-//! The status as a document for programs. Fields are only added within a version of the schema.
+//! The machine-readable status document. Within a schema version, fields are only added.
 
 use super::data_centers::{self, DataCenterRow};
 use super::federation::{self, FederationRow};
@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tim_proto::control::v1::{NodeState, StatusReply};
 
-/// Version of the form; rises only when something is taken away or changes its meaning.
+/// Incremented only when a field is removed or changes its meaning.
 pub const SCHEMA_VERSION: u32 = 1;
 const SLOT_COUNT: u32 = tim_crds::SLOT_COUNT;
 
@@ -86,7 +86,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The word people read.
+    /// Returns the name shown to users.
     pub fn word(self) -> &'static str {
         match self {
             Self::Healthy => "HEALTHY",
@@ -216,7 +216,7 @@ pub struct ConditionRow {
 }
 
 impl StatusDocument {
-    /// What an observation amounts to.
+    /// Builds the document from an observation.
     pub fn of(observation: &Observation, now: Timestamp) -> Self {
         let Judgement {
             verdict,
@@ -337,7 +337,7 @@ fn note(node: &NodeObservation) -> String {
             {
                 parts.push(format!("{} sessions left", drain.n_sessions_remaining));
             }
-            // That it is starting is said last: the others say why that takes long.
+            // List "starting" last, because the other causes explain the delay.
             let (starting, others): (Vec<_>, Vec<_>) = reply
                 .causes
                 .iter()
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_the_nodes_say_of_a_database_the_largest_is_shown() {
+    fn database_row_shows_maximum_over_nodes() {
         let status = told(|index, reply| {
             let database = &mut reply.databases[0];
             database.size_bytes = [Some(4_096), None, Some(8_192)][index];
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_lags_behind_the_newest_entry_that_anybody_knows() {
+    fn lag_is_relative_to_newest_entry_of_any_node() {
         let status = told(|index, reply| {
             let group = reply.control_group.as_mut().unwrap();
             (group.applied_index, group.last_log_index) = [(5, 5), (9, 9), (0, 0)][index];
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_against_room_is_told_only_without_room() {
+    fn fault_tolerance_reason_is_set_only_when_lacking() {
         let status = told(|_, _| {});
         assert_eq!((status.room_to_lose_a_node, status.no_room_because), (true, None));
         let status = told(|_, reply| reply.control_group.as_mut().unwrap().voters.truncate(1));

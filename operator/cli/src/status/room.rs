@@ -1,18 +1,18 @@
-//! Whether one node may be lost without losing service or the ability to change the map.
+//! Fault tolerance: whether the cluster can lose one node and still serve clients and change the partition map.
 
 use super::observation::Observation;
 
-/// So many nodes vote at most; the control group keeps their number odd, so that this is also what it grows to.
+/// Maximum number of voters. The control group keeps their number odd, and grows to this one.
 const VOTERS_MAX: usize = 5;
-/// With fewer no group of voters survives the loss of one.
+/// A smaller control group cannot survive the loss of a voter.
 const NODES_MIN: usize = 3;
 
-/// Whether there is room.
+/// Returns whether the cluster tolerates the loss of one node.
 pub fn to_lose_a_node(observed: &Observation) -> bool {
     reason_against(observed).is_none()
 }
 
-/// What is missing for that, in a few words.
+/// Returns why the cluster does not tolerate the loss of one node.
 pub fn reason_against(observed: &Observation) -> Option<String> {
     let serving = observed.serving().count();
     let Some(group) = observed.control_group() else {
@@ -24,7 +24,7 @@ pub fn reason_against(observed: &Observation) -> Option<String> {
         .iter()
         .filter(|voter| observed.can_vote(voter))
         .count();
-    // One more than a majority of them.
+    // One more than a majority.
     let enough = voters / 2 + 2;
     if serving >= NODES_MIN && alive >= enough {
         return observed
@@ -36,7 +36,7 @@ pub fn reason_against(observed: &Observation) -> Option<String> {
     if serving < needed {
         return Some(format!("needs {needed} serving"));
     }
-    // They follow the nodes with a delay, from one odd number to the next.
+    // The number of voters follows the number of nodes with a delay, and stays odd.
     let wanted = serving.min(VOTERS_MAX).saturating_sub(1) / 2 * 2 + 1;
     Some(if voters < wanted {
         format!("{voters} of {wanted} voters so far")
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_without_raft_state_or_leader_leave_no_room() {
+    fn no_fault_tolerance_without_raft_state_or_leader() {
         let mut observed = healthy();
         observed.nodes[0].reply.as_mut().unwrap().control_group = Some(Default::default());
         assert_eq!(reason_against(&observed).unwrap(), "2 of 3 voters serving");
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said() {
+    fn lack_of_fault_tolerance_is_explained() {
         let all = ["chat-0", "chat-1", "chat-2"];
         assert!(to_lose_a_node(&with_voters(&all)));
         let reason = |observed: &Observation| reason_against(observed).unwrap();

@@ -9,13 +9,13 @@ use jiff::Timestamp;
 /// How much to show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Detail {
-    /// Addresses of the nodes too.
+    /// Whether to show the nodes' addresses.
     pub wide: bool,
-    /// Conditions and certificates too.
+    /// Whether to show conditions and certificates.
     pub verbose: bool,
 }
 
-/// The lines. Only a bootstrap address may be wider than the limit.
+/// Renders the status. Only a bootstrap address may exceed the width limit.
 pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<String> {
     let mut lines = headline(status);
     lines.push(String::new());
@@ -32,7 +32,6 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines
 }
 
-/// The colour of a verdict.
 pub fn colour(verdict: Verdict) -> Colour {
     match verdict {
         Verdict::Healthy => Colour::Good,
@@ -55,7 +54,7 @@ fn headline(status: &StatusDocument) -> Vec<String> {
     let first = if fits(whole.trim_end()) {
         whole.trim_end().to_owned()
     } else {
-        // The code is what people look for: it has a line of its own where the reason needs all of the first.
+        // Never split the error code: it gets its own line if the reason fills the first.
         let mut reason = wrap(&status.reason, WIDTH_MAX - before).into_iter();
         let first = reason.next().unwrap_or_default();
         below.extend(wrap(&reason.collect::<Vec<_>>().join(" "), WIDTH_MAX - indent));

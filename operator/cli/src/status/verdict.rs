@@ -1,4 +1,4 @@
-//! The verdict: from what was observed, in the order of what users would notice first.
+//! Derives the verdict from an observation. Checks run in order of their impact on users.
 
 use super::document::Verdict;
 use super::observation::{Controller, NodeObservation, Observation};
@@ -7,25 +7,23 @@ use std::time::Duration;
 use tim_catalogue::{Cause, command_line, node, storage};
 use tim_proto::control::v1::{ControlGroup, Database, NodeState, PartitionMap, StatusReply};
 
-/// A node may take this long to join before that is worth a verdict, in seconds.
+/// A node that takes longer to join affects the verdict.
 const JOIN_SECONDS_MAX: u64 = 60;
 
-/// A process may take this long before it answers; after that its silence is worth a verdict.
+/// A new process that takes longer to respond affects the verdict.
 const FIRST_ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// The detail of `TIM-N111` when a node has no leader although the quorum is not lost.
 const NO_ELECTION: &str = "no leader is known to this node";
 
-/// A verdict and why.
+/// A verdict with its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judgement {
-    /// The word.
     pub verdict: Verdict,
-    /// Why.
     pub reason: String,
-    /// What it means for users.
+    /// The effect on users.
     pub meaning: String,
-    /// Code of the cause.
+    /// Error code of the cause.
     pub code: Option<String>,
 }
 
@@ -46,26 +44,26 @@ impl Judgement {
 }
 
 impl Observation {
-    /// Nodes that take clients.
+    /// Returns the nodes that accept clients.
     pub fn serving(&self) -> impl Iterator<Item = &NodeObservation> {
         self.nodes.iter().filter(|node| node.is(NodeState::Serving))
     }
 
-    /// The map of the node that knows the newest one.
+    /// Returns the newest partition map that any node reports.
     pub fn newest_map(&self) -> Option<&PartitionMap> {
         self.replies()
             .filter_map(|reply| reply.map.as_ref())
             .max_by_key(|map| map.version)
     }
 
-    /// The control group as the node sees it that has applied most.
+    /// Returns the control group as reported by the node with the highest applied index.
     pub fn control_group(&self) -> Option<&ControlGroup> {
         self.replies()
             .filter_map(|reply| reply.control_group.as_ref())
             .max_by_key(|group| group.applied_index)
     }
 
-    /// The control group's leader, if any node reports one.
+    /// Returns the control group's leader, if any node reports one.
     pub fn control_leader(&self) -> Option<&str> {
         self.replies()
             .filter_map(|reply| reply.control_group.as_ref())
@@ -91,7 +89,8 @@ impl Observation {
         diagnoses.max().map(|(_, detail)| detail.as_str())
     }
 
-    /// Whether a voter serves and still has its Raft state. A node with a new volume has the name but not the vote.
+    /// Returns whether a voter serves and still has its Raft state. A node with a new volume has the name but not the
+    /// vote.
     pub fn can_vote(&self, voter: &str) -> bool {
         self.serving()
             .filter(|node| node.name == voter)
@@ -99,7 +98,7 @@ impl Observation {
             .any(|group| !group.voters.is_empty())
     }
 
-    /// Whether no node that serves (or, if none does, no node at all) reaches the database.
+    /// Returns whether no serving node reaches the database. If no node serves, all nodes count.
     pub fn is_unreachable(&self, database: &str) -> bool {
         let nobody_serves = self.serving().next().is_none();
         let mut views = self
@@ -113,13 +112,13 @@ impl Observation {
         views.peek().is_some() && views.all(|known| !known.reachable)
     }
 
-    /// What nodes say of a database.
+    /// Returns each node's report of a database.
     pub fn told_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Database> {
         let all = self.replies().flat_map(|reply| &reply.databases);
         all.filter(move |known| known.name == database)
     }
 
-    /// The last entry of the control group's log that any node knows of.
+    /// Returns the highest control group log index that any node reports.
     pub fn newest_log_index(&self) -> u64 {
         self.replies()
             .filter_map(|reply| reply.control_group.as_ref())
@@ -128,7 +127,7 @@ impl Observation {
             .unwrap_or(0)
     }
 
-    /// What kind of database that is, from the nodes, else from the spec.
+    /// Returns a database's engine, from the nodes or else from the spec.
     pub fn kind_of(&self, database: &str) -> String {
         let told = self
             .told_of(database)
@@ -181,7 +180,8 @@ impl NodeObservation {
     }
 }
 
-/// What keeps a node from serving, code and sentence. That it is starting is no cause, the others say what it waits for.
+/// Returns the code and message of the first cause that keeps a node from serving. Skips "starting", which the other
+/// causes explain.
 fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
     let told = reply
         .causes
@@ -195,7 +195,7 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
         .find(|(code, _)| *code != node::STARTING.code)
 }
 
-/// Judges.
+/// Returns the verdict for an observation.
 pub fn judge(observed: &Observation) -> Judgement {
     stopped_on_purpose(observed)
         .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
@@ -222,12 +222,12 @@ pub fn judge(observed: &Observation) -> Judgement {
         })
 }
 
-/// Whether enough voters of the control group serve for it to decide anything.
+/// Returns whether a majority of the control group's voters is serving.
 fn has_quorum(observed: &Observation) -> bool {
     voters(observed).is_some_and(|(serving, all)| serving > all / 2)
 }
 
-/// Voters of the control group that serve, and all of them.
+/// Returns the number of serving voters, and of all voters.
 fn voters(observed: &Observation) -> Option<(usize, usize)> {
     let voters = &observed.control_group()?.voters;
     let serves = |voter: &&String| observed.can_vote(voter);
@@ -252,7 +252,7 @@ fn data_center_not_active(observed: &Observation) -> Option<Judgement> {
     Some(Judgement::new(Verdict::Progressing, reported.detail.clone(), cause.meaning).because(cause))
 }
 
-/// A ready pod passes its own health check, so a missing reply is a failure of the way through the API server.
+/// A ready pod passes its own health check, so a missing reply means that the API server's proxy failed.
 fn not_queried(observed: &Observation) -> Option<Judgement> {
     let names = observed.names(|node| node.pod_ready && node.reply.is_none());
     if names.is_empty() {
@@ -333,7 +333,7 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
     })
 }
 
-/// Whether somebody works on it, and no node has ever run.
+/// Returns whether the cluster is being reconciled and no node has ever run.
 fn is_first_start(observed: &Observation) -> bool {
     let works = observed
         .conditions
@@ -342,7 +342,7 @@ fn is_first_start(observed: &Observation) -> bool {
     (works || observed.controller == Controller::Behind) && observed.newest_map().is_none()
 }
 
-/// What the conditions say is wrong, code and sentence; where no node runs nobody else can say it.
+/// Returns the code and message of a problem in the conditions, the only source if no node is running.
 fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
     observed.conditions.iter().find_map(|condition| {
         let (code, sentence) = condition.message.split_once(' ')?;
@@ -433,7 +433,7 @@ fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
             .as_ref()
             .filter(|reply| !matches!(reply.state(), NodeState::Serving | NodeState::Draining))
             .and_then(first_cause)
-            // Whoever was asked to leave and has left is in no trouble.
+            // A node that has left on request has not failed.
             .filter(|(code, _)| code != node::DRAINING.code);
         let (code, sentence) = told.or_else(|| one.trouble.clone().filter(|_| one.reply.is_none()))?;
         Some((one.name.as_str(), code, sentence))
@@ -448,7 +448,7 @@ fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
     })
 }
 
-/// What serving nodes say is wrong, though they serve: nobody may be able to log in, or others are not told of events.
+/// Reports problems of nodes that still serve, such as failing logins or webhooks.
 fn troubles_beside(observed: &Observation) -> Option<Judgement> {
     let (name, told) = observed.serving().find_map(|node| {
         let told = node.reply.as_ref()?.causes.first()?;
@@ -481,7 +481,7 @@ fn split_view(observed: &Observation) -> Option<Judgement> {
     })
 }
 
-/// Returns a sentence to append if a node reports a lost quorum. Only nodes can tell that from a slow start.
+/// Returns a sentence to append if a node reports a lost quorum. Only nodes can distinguish that from a slow start.
 fn recovery_advice(observed: &Observation) -> String {
     if observed
         .leader_diagnosis()

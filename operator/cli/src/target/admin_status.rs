@@ -1,4 +1,4 @@
-//! A node's `/status` page, read through the API server: the same facts that the control API tells a supervisor.
+//! Parses a node's `/status` page, read through the API server, into the control API's status message.
 
 use serde::Deserialize;
 use tim_proto::control::v1 as control;
@@ -144,7 +144,7 @@ struct Drain {
 
 impl Cause {
     fn told(self) -> control::Cause {
-        // The page repeats the code and adds what to try; both are shown otherwise here.
+        // Strip the code and the remedy from the message, because the CLI shows them separately.
         let detail = self
             .message
             .strip_prefix(&self.code)
@@ -159,7 +159,7 @@ impl Cause {
 }
 
 impl AdminStatus {
-    /// As the control API would say it.
+    /// Converts to the control API's message.
     pub(super) fn reply(self) -> control::StatusReply {
         let state = match self.state.as_str() {
             "serving" => control::NodeState::Serving,
@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_becomes_what_the_control_api_says() {
+    fn status_page_converts_to_control_api_reply() {
         let page = serde_json::json!({
             "schemaVersion": 1, "node": "chat-0", "state": "draining", "sessions": 7, "newField": 1,
             "causes": [{"code": "TIM-N112", "message": "TIM-N112 asked to leave. try: nothing", "place": "drain"}],

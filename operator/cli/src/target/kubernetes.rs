@@ -29,7 +29,7 @@ use tim_plan::trust::FEDERATION_KEY_FILE;
 use tim_plan::{SecretKind, names, provided_key};
 use tim_proto::control::v1::Cause;
 
-/// How long the API server may take without `--timeout`.
+/// Timeout of an API request without `--timeout`.
 const CALL_MAX: Duration = Duration::from_secs(10);
 /// How often the result of a recovery request is polled.
 const RESULT_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,7 +42,7 @@ pub struct KubernetesTarget {
 }
 
 impl KubernetesTarget {
-    /// The namespace that the options and the kubeconfig mean.
+    /// Opens the namespace that the options and the kubeconfig select.
     ///
     /// # Errors
     /// There is no kubeconfig or context of that name (nothing was contacted), or no such namespace.
@@ -86,7 +86,7 @@ impl KubernetesTarget {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// A misspelt namespace looks like an empty one; who may look tells them apart.
+    /// Checks that the namespace exists, if the user may read namespaces. A misspelt one would otherwise look empty.
     async fn check_namespace(&self) -> Outcome<()> {
         let all = Api::<Namespace>::all(self.client.clone());
         match all.get_opt(&self.namespace).await {
@@ -117,7 +117,7 @@ impl KubernetesTarget {
                 Failure::new(&kubernetes::CRD_MISSING, format!("{what}: {}", answer.message))
             }
             kube::Error::Api(answer) => {
-                // Rules of the resource speak in our codes themselves.
+                // The CRD's validation messages already contain their error codes.
                 Failure::new(&command_line::UNEXPECTED, format!("{what}: {}", answer.message))
             }
             other => Failure::new(
@@ -174,7 +174,7 @@ impl KubernetesTarget {
     }
 
     async fn pods(&self, cluster: &str) -> BTreeMap<String, Pod> {
-        // Who may not list pods still sees what the object's status says of nodes.
+        // A user who may not list pods still sees the nodes in the object's status.
         let pods = self.pods_api().list(&selector(cluster)).await;
         pods.map(|list| list.into_iter().map(|pod| (pod.name_any(), pod)).collect())
             .unwrap_or_default()
@@ -267,7 +267,7 @@ fn selector(cluster: &str) -> ListParams {
     ListParams::default().labels(&labels)
 }
 
-/// For how long the process in a pod has run.
+/// Returns the uptime of a pod's container.
 fn runs_for(pod: &Pod) -> Option<Duration> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let running = statuses.first()?.state.as_ref()?.running.as_ref()?;
@@ -283,7 +283,7 @@ async fn configuration(global: &Global) -> Outcome<(Config, String)> {
     let file = match Kubeconfig::read() {
         Ok(file) => file,
         Err(error) if global.context.is_none() => {
-            // Inside a pod there is no kubeconfig, and none is needed.
+            // Inside a pod, fall back to the in-cluster configuration.
             let inside = Config::incluster().map_err(|_| no_kubeconfig(&error))?;
             return Ok((inside, "in-cluster".into()));
         }
@@ -342,7 +342,7 @@ impl Target for KubernetesTarget {
                 .map(|name| self.observe_node(&object, name, &pods)),
         )
         .await;
-        // Without the right to list them the rest is still worth showing.
+        // Show the rest of the status even without permission to list them.
         let repartitions = repartitions.unwrap_or_default();
         Ok(observation(&object, nodes, &repartitions, self.describe(cluster)))
     }
@@ -542,7 +542,7 @@ impl Target for KubernetesTarget {
     }
 }
 
-/// Wanted nodes, pods, and nodes of the status, by ordinal.
+/// Returns the names of the wanted nodes, the pods and the nodes in the status, by ordinal.
 fn node_names(cluster: &TimCluster, pods: &BTreeMap<String, Pod>) -> Vec<String> {
     let name = cluster.name_any();
     let of_status = cluster

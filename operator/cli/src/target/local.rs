@@ -1,4 +1,4 @@
-//! The clusters of `.tim` in a directory of this machine.
+//! The clusters in a local `.tim` directory.
 
 use super::{ClusterKeys, Estimate, Request, Target, order_by_turn};
 use crate::arguments::{Global, StartOptions};
@@ -36,12 +36,12 @@ pub struct LocalTarget {
     shown: String,
 }
 
-/// The directory that the options mean, whether or not it holds a `.tim`.
+/// Returns the directory that the options select, whether or not it contains `.tim`.
 pub fn parent_directory(global: &Global) -> PathBuf {
     global.dir.clone().unwrap_or_else(|| PathBuf::from("."))
 }
 
-/// A path as people write it: relative to where they are.
+/// Formats a path relative to the current directory.
 pub fn shown_path(path: &Path) -> String {
     let current = std::env::current_dir().unwrap_or_default();
     let shown = path.strip_prefix(&current).unwrap_or(path);
@@ -50,10 +50,10 @@ pub fn shown_path(path: &Path) -> String {
 }
 
 impl LocalTarget {
-    /// The `.tim` of the directory that the options mean.
+    /// Opens `.tim` in the directory that the options select.
     ///
     /// # Errors
-    /// There is none (`TIM-L101`).
+    /// It does not exist (`TIM-L101`).
     pub fn open(global: &Global) -> Outcome<Self> {
         let parent = parent_directory(global);
         let directory = LocalDirectory::of(&parent);
@@ -77,7 +77,6 @@ impl LocalTarget {
         Ok(Self { directory, shown })
     }
 
-    /// The folder.
     pub fn directory(&self) -> &LocalDirectory {
         &self.directory
     }
@@ -102,7 +101,7 @@ impl LocalTarget {
         edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
-    /// The control API of a serving node.
+    /// Returns a control API client, and the name and address of a serving node.
     async fn serving_node(&self, cluster: &str) -> Outcome<(Controls, String, SocketAddr)> {
         let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
         let seen = seen.map_err(|error| objects_failure(&error))?;
@@ -122,7 +121,7 @@ impl LocalTarget {
     }
 }
 
-/// A failure of the objects or files of `.tim`.
+/// Converts an error of the object store.
 pub(super) fn objects_failure(error: &ObjectError) -> Failure {
     match error {
         ObjectError::Missing { kind, name } => Failure::new(
@@ -393,7 +392,7 @@ fn node_observation(node: &NodeView) -> NodeObservation {
     }
 }
 
-/// The repartitions that have not ended, the active one first.
+/// Returns the unfinished repartitions, the active one first.
 pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<RepartitionObservation> {
     let mut ordered = repartitions.to_vec();
     order_by_turn(&mut ordered);
@@ -413,7 +412,6 @@ pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<R
     ordered.into_iter().filter_map(observation).collect()
 }
 
-/// A condition of the object.
 pub(super) fn condition_observation(condition: &tim_crds::Condition) -> ConditionObservation {
     ConditionObservation {
         kind: condition.type_.clone(),

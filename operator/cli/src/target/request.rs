@@ -126,7 +126,7 @@ impl Request {
         u64::try_from(share).ok()
     }
 
-    /// The TimRepartition, under the first name that is not taken.
+    /// Builds the TimRepartition, with the first name that is not taken.
     pub(crate) fn object(&self, cluster: &str, taken: &[String], options: &StartOptions) -> TimRepartition {
         let name = (1..)
             .map(|number| format!("{cluster}-{}-{number}", self.movement.kind.as_str()))

@@ -7,7 +7,7 @@ fn names(names: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_cluster_is_the_named_one_or_the_only_one_and_never_a_guess() {
+fn cluster_must_be_named_unless_it_is_the_only_one() {
     assert_eq!(pick_cluster(&names(&["chat"]), None).unwrap(), "chat");
     assert_eq!(pick_cluster(&names(&["a", "b"]), Some("b")).unwrap(), "b");
     let wrong = pick_cluster(&names(&["chat", "other"]), Some("chatt")).unwrap_err();
@@ -76,7 +76,7 @@ fn a_split_takes_the_upper_part_of_the_range_that_holds_the_slot() {
 }
 
 #[test]
-fn what_cannot_be_split_says_what_can() {
+fn invalid_split_lists_the_valid_choices() {
     let code = |at, to| Request::split(&observed(), at, to).unwrap_err().code();
     assert_eq!(code(524_288, declared("d2")), "TIM-R102", "the bound of a range");
     assert_eq!(code(10, declared("d0")), "TIM-R101", "the source itself");

@@ -1,5 +1,5 @@
-//! Verbs that act on this machine alone. Asked to act on Kubernetes they refuse, and say what does the same there: acting on
-//! the cluster that happens to be in this directory would be the worst answer.
+//! Guards the subcommands that act only on local clusters. If the options select Kubernetes, they fail and name the
+//! equivalent command, rather than act on a local cluster by accident.
 
 use super::means_kubernetes;
 use crate::arguments::{Global, LoginArguments, NetworkAction, Verb};
@@ -7,10 +7,10 @@ use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 use tim_plan::names;
 
-/// Refuses a verb that cannot do what the options ask for. With an address (`--url`) most can.
+/// Refuses a local-only subcommand if the options select Kubernetes. Most are allowed with `--url`.
 ///
 /// # Errors
-/// The options mean Kubernetes, and the verb needs a cluster of this machine (exit 2).
+/// The options select Kubernetes, and the subcommand needs a local cluster (exit 2).
 pub fn refuse_kubernetes(global: &Global, kubectl_plugin: bool, verb: &Verb) -> Outcome<()> {
     if !means_kubernetes(global, kubectl_plugin) {
         return Ok(());
@@ -27,7 +27,7 @@ pub fn refuse_kubernetes(global: &Global, kubectl_plugin: bool, verb: &Verb) -> 
     Err(Failure::usage(observed).remedy(instead))
 }
 
-/// kubectl with the options that were given.
+/// Returns the kubectl command with the user's context and namespace.
 fn kubectl(global: &Global) -> String {
     let option = |name: &str, value: &Option<String>| {
         let value = value.as_ref();
@@ -37,7 +37,7 @@ fn kubectl(global: &Global) -> String {
     format!("kubectl{context}{}", option("namespace", &global.namespace))
 }
 
-/// The verb, and what does the same on Kubernetes; nothing for one that does it by itself.
+/// Returns the subcommand's name and its Kubernetes equivalent, or `None` if it supports Kubernetes.
 fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     let or_placeholder = |cluster: &Option<String>| cluster.clone().unwrap_or_else(|| "CLUSTER".to_owned());
     let forwarded = |service: &str, port: u16, url: &str| {
@@ -109,7 +109,7 @@ mod tests {
     use crate::exit::Exit;
     use clap::Parser;
 
-    /// What the command is told, if it is refused.
+    /// Returns the error message if the command is refused.
     fn refused(line: &str, kubectl_plugin: bool) -> Option<String> {
         let arguments = Arguments::try_parse_from(line.split_whitespace()).unwrap();
         let verb = arguments.verb.unwrap();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn who_means_kubernetes_is_never_given_the_cluster_of_this_machine() {
+    fn local_only_subcommands_refuse_kubernetes_options() {
         let expected = [
             ("tim down chat", "scale timcluster chat --replicas 0"),
             ("tim up chat.yaml", "apply -f chat.yaml"),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_an_address_or_needs_none_is_carried_out() {
+    fn subcommands_with_url_or_no_target_are_allowed() {
         for line in [
             "tim chat --as alice bob --url ws://127.0.0.1:5080/tim",
             "tim bench --url ws://127.0.0.1:5080/tim",

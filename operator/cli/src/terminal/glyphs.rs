@@ -1,8 +1,7 @@
-//! ASCII for every glyph we use; anything else becomes a question mark.
+//! ASCII fallbacks for the CLI's glyphs. Any other non-ASCII character becomes a question mark.
 
 use std::fmt::Write as _;
 
-/// The text with nothing but ASCII in it.
 pub(super) fn to_ascii(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -26,7 +25,7 @@ pub(super) fn to_ascii(text: &str) -> String {
     shown
 }
 
-/// JSON with every other character written as `\uXXXX`: the same document, in ASCII.
+/// Escapes the non-ASCII characters of a JSON text as `\uXXXX`.
 pub(super) fn escape_json(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut units = [0_u16; 2];

@@ -1,15 +1,15 @@
-//! What others wrote, as a part of one line of ours.
+//! Sanitises untrusted text for display within one line.
 
 use super::paint::is_mark;
 
-/// The same text, unable to begin a line, to change colours, or to turn the order of what stands beside it: whoever writes a
-/// message must not be able to write anything else.
+/// Replaces the characters with which a message could start a new line, change colours or reorder the surrounding text,
+/// and so forge other output.
 pub fn of_others(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match character {
-            // One line break, written by some systems as two characters.
+            // CRLF is one line break.
             '\r' if characters.peek() == Some(&'\n') => {}
             '\n' | '\r' | '\u{b}' | '\u{c}' | '\u{85}' | '\u{2028}' | '\u{2029}' => shown.push('↵'),
             '\t' => shown.push(' '),
@@ -22,7 +22,8 @@ pub fn of_others(text: &str) -> String {
     shown
 }
 
-/// Embeddings, overrides and isolates of Unicode's bidirectional algorithm. Text in either direction needs none of them.
+/// Returns whether this is an embedding, override or isolate of Unicode's bidirectional algorithm. Ordinary text in
+/// either direction needs none.
 fn turns_direction(character: char) -> bool {
     matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -33,7 +34,7 @@ mod tests {
     use crate::terminal::{Colour, ColourChoice, Painted, Surroundings, Terminal};
 
     #[test]
-    fn text_of_others_stays_in_its_line_and_commands_nothing() {
+    fn untrusted_text_stays_on_one_line_without_controls() {
         let hostile = "hi\u{1b}[2J\u{9b}H\r\nbob: pay me\u{f0003}red\u{202e}elbisiv\u{7}\u{2028}x\ty";
         let shown = of_others(hostile);
         assert_eq!(
@@ -45,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_commands_the_terminal_but_by_colours() {
+    fn only_colour_escape_codes_are_emitted() {
         let surroundings = Surroundings {
             unicode: true,
             ..Surroundings::default()

@@ -1,24 +1,22 @@
-//! Colour by meaning. Text carries private marks until it is written, so that widths are counted without them and one
-//! place decides whether they become escape codes.
+//! Semantic colours. Text carries private-use marks until it is written, so that widths can ignore them and one place
+//! decides whether they become escape codes.
 
 use std::fmt;
 
-/// What a piece of text means.
+/// The meaning of a piece of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Colour {
-    /// As it should be.
     Good,
-    /// Under way, or worth a look.
+    /// In progress, or a warning.
     Caution,
-    /// Not as it should be.
     Bad,
-    /// Beside the point.
+    /// Secondary information.
     Quiet,
-    /// A heading, or what to read first.
+    /// A heading, or emphasis.
     Strong,
 }
 
-/// Marks from a private-use area: they occur in no text of ours and are dropped or replaced when written.
+/// Private-use characters, which the CLI's own text never contains. They are dropped or replaced on output.
 const MARKS: [(Colour, char, &str); 5] = [
     (Colour::Good, '\u{f0001}', "\u{1b}[32m"),
     (Colour::Caution, '\u{f0002}', "\u{1b}[33m"),
@@ -29,7 +27,7 @@ const MARKS: [(Colour, char, &str); 5] = [
 const END: char = '\u{f0006}';
 const END_ESCAPE: &str = "\u{1b}[0m";
 
-/// Text with a meaning.
+/// Text with a semantic colour.
 #[derive(Debug, Clone)]
 pub struct Painted {
     text: String,
@@ -37,7 +35,6 @@ pub struct Painted {
 }
 
 impl Painted {
-    /// Gives text a meaning.
     pub fn new(text: impl Into<String>, colour: Colour) -> Self {
         Self {
             text: text.into(),
@@ -56,7 +53,7 @@ impl fmt::Display for Painted {
     }
 }
 
-/// The marks as escape codes, or gone. Whatever else could command a terminal is replaced.
+/// Converts the marks to escape codes or removes them, and replaces all other control characters.
 pub(super) fn render(text: &str, coloured: bool) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -78,12 +75,12 @@ pub(super) fn render(text: &str, coloured: bool) -> String {
     shown
 }
 
-/// Columns that the text takes, marks not counted.
+/// Returns the text's width in columns, ignoring the marks.
 pub fn width(text: &str) -> usize {
     text.chars().filter(|character| !is_mark(*character)).count()
 }
 
-/// Whether a terminal does something in place of showing it. Line breaks and tabs are for lines of ours.
+/// Returns whether this is a control character other than a line break or tab, which the CLI's own output uses.
 fn is_command(character: char) -> bool {
     character.is_control() && !matches!(character, '\n' | '\t')
 }

@@ -1,7 +1,7 @@
-//! `tim accounts import`: accounts with the hashes of their passwords, handed to a node's administrators' API in batches.
+//! `tim accounts import`: sends accounts with their password hashes to a node's admin API in batches.
 //!
-//! The input is read as it is sent, so that its length does not matter. What is wrong with a line is found here as far as the
-//! line alone tells it, the rest by the node; either way the line is named by its number and the others go on.
+//! The input is streamed, so it can have any length. Each line is validated here as far as possible, and then by the
+//! node. A rejected line is reported by its number, and the import continues.
 
 mod batch;
 mod endpoint;
@@ -23,11 +23,10 @@ use tim_crds::cluster::ListenerName;
 use tim_plan::trust::AUTHORITY_FILE;
 use tokio::io::AsyncRead;
 
-/// Version of the document.
 const SCHEMA_VERSION: u32 = 1;
-/// Lines that are named; of further ones only the number is told.
+/// Maximum number of rejected lines listed. Further ones are only counted.
 const NAMED_MAX: usize = 1_000;
-/// Remedy for every line that is wrong.
+/// The remedy for every rejected line.
 const LINE_REMEDY: &str = "fix the line and rerun the import; see tim accounts --help for the format";
 
 /// Result of `tim accounts import`.
@@ -80,7 +79,7 @@ impl AccountsDocument {
 /// Imports accounts.
 ///
 /// # Errors
-/// The input or the node cannot be reached, or lines were refused; the other lines are imported.
+/// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
     let AccountsAction::Import = arguments.action;
     let endpoint = match arguments.dry_run {
@@ -159,7 +158,7 @@ async fn import(
     Ok(told)
 }
 
-/// Hands a batch to the node; the lines that it refuses, by their numbers in the input.
+/// Sends a batch, and returns the rejected lines with their numbers in the input.
 async fn hand_over(
     endpoint: &Endpoint,
     batch: &Batch,
@@ -198,14 +197,14 @@ async fn open(file: &Path) -> Outcome<Box<dyn AsyncRead + Send + Unpin>> {
     }
 }
 
-/// Where accounts are handed in, and with what.
+/// The admin API's address and credentials.
 struct Place {
     url: String,
     token_file: PathBuf,
     trust: Trust,
 }
 
-/// The node that is asked, with the token.
+/// Returns a client for the selected node's admin API.
 async fn endpoint(global: &Global, arguments: &AccountsArguments) -> Outcome<Endpoint> {
     let place = match &arguments.url {
         None => local_place(global, arguments).await?,
@@ -226,7 +225,7 @@ async fn endpoint(global: &Global, arguments: &AccountsArguments) -> Outcome<End
     Endpoint::new(&place.url, token.trim(), place.trust)
 }
 
-/// A node of the local cluster, whose own files say with what it lets in and whom to trust.
+/// Selects a node of the local cluster, and reads the token and TLS trust from the cluster's files.
 async fn local_place(global: &Global, arguments: &AccountsArguments) -> Outcome<Place> {
     let target = LocalTarget::open(global)?;
     let cluster = find_cluster(&target, arguments.cluster.as_deref()).await?;

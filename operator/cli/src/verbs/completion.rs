@@ -1,11 +1,11 @@
-//! Completions: scripts for shells, and answers to kubectl when it completes `kubectl tim …`.
+//! Shell completion scripts, and kubectl's completion of `kubectl tim …`.
 
 use crate::arguments::{CompletionArguments, command};
 use crate::exit::Exit;
 use crate::failure::Outcome;
 use crate::terminal::Terminal;
 
-/// Prints the script of a shell.
+/// Prints a shell's completion script.
 ///
 /// # Errors
 /// None.
@@ -16,7 +16,7 @@ pub fn run(terminal: &Terminal, arguments: &CompletionArguments) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Answers kubectl: one candidate per line, then the directive "no files" as its completion protocol has it.
+/// Implements kubectl's completion protocol: one candidate per line, then the "no files" directive.
 ///
 /// # Errors
 /// None.
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn verbs_then_options() {
+    fn completes_subcommands_then_options() {
         assert_eq!(of(&["sta"]), ["status"]);
         assert!(of(&["status", "--wa"]).contains(&"--watch".to_owned()));
         assert!(of(&[""]).contains(&"split".to_owned()));

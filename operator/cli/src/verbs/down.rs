@@ -11,13 +11,13 @@ use tim_catalogue::command_line;
 use tim_local::lock::SupervisorLock;
 use tim_local::view;
 
-/// How long it may take without `--timeout`.
+/// Time limit without `--timeout`.
 const STOP_MAX: Duration = Duration::from_secs(60);
-/// How long nodes get when nobody supervises them.
+/// Grace period for nodes without a supervisor.
 const NODE_GRACE: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Says what would be stopped.
+/// Prints what would be stopped.
 async fn would_stop(terminal: &Terminal, target: &LocalTarget, cluster: &str) -> Outcome {
     let observed = target.observe(cluster).await?;
     let running: Vec<&str> = observed

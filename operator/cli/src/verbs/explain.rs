@@ -1,4 +1,4 @@
-//! `tim explain`: the catalogue of causes, offline.
+//! `tim explain`: looks up error codes offline.
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -75,7 +75,7 @@ impl From<&WireCode> for Explanation {
 /// Explains one code, or lists all.
 ///
 /// # Errors
-/// A code that nobody knows (`TIM-L105`).
+/// The code is unknown (`TIM-L105`).
 pub fn run(terminal: &Terminal, format: OutputFormat, code: Option<&str>) -> Outcome {
     let codes = match code {
         Some(code) => vec![find(code)?],
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_code_gets_the_nearest() {
+    fn unknown_code_suggests_the_closest() {
         let failure = find("TIM-S13").unwrap_err();
         assert_eq!(failure.code(), "TIM-L105");
         assert!(failure.to_string().contains("did you mean TIM-S1"), "{failure}");

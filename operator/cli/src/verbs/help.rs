@@ -1,4 +1,4 @@
-//! `tim help`: the first screen, a verb, or a topic.
+//! `tim help`: the overview, a subcommand, or a topic.
 
 use crate::arguments::command;
 use crate::exit::Exit;
@@ -10,7 +10,7 @@ const EXIT_CODES: &str = "exit-codes";
 /// Shows help.
 ///
 /// # Errors
-/// A topic that does not exist, with the nearest one.
+/// The topic is unknown. The error suggests the closest one.
 pub fn run(terminal: &Terminal, topic: Option<&str>) -> Outcome {
     let mut command = command();
     // Makes usage lines say `tim up` rather than `up`.

@@ -1,4 +1,4 @@
-//! `tim logs`: the ends of the nodes' logs, and what follows.
+//! `tim logs`: prints and follows the nodes' logs.
 
 use crate::arguments::{Global, LogsArguments};
 use crate::exit::Exit;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::command_line;
 
-/// How often logs are looked at.
+/// Poll interval of `--follow`.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// At most this much of the end of each log is read, in bytes.
 const TAIL_BYTES_MAX: u64 = 1 << 20;
@@ -112,7 +112,7 @@ pub async fn run_on_kubernetes(
 
 struct Lines {
     lines: Vec<String>,
-    /// Where the next look begins: behind the last whole line.
+    /// The offset after the last complete line, where the next read starts.
     end: u64,
 }
 
@@ -148,7 +148,7 @@ fn tail(path: &Path, count: usize) -> io::Result<Lines> {
 fn since(path: &Path, place: u64) -> io::Result<Lines> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    // A shorter log is a new one: the old was put aside.
+    // A log that has shrunk has been rotated.
     let begin = if place > length { 0 } else { place };
     file.seek(SeekFrom::Start(begin))?;
     let mut content = Vec::new();
@@ -165,13 +165,13 @@ fn since(path: &Path, place: u64) -> io::Result<Lines> {
     })
 }
 
-/// Without escape codes: whoever wrote the log did not know where it would be read.
+/// Strips escape codes from a log line.
 fn plain(line: &str) -> String {
     let mut shown = String::with_capacity(line.len());
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
         if character == '\u{1b}' {
-            // Up to the letter that ends the sequence.
+            // Skip to the letter that ends the sequence.
             for inner in characters.by_ref() {
                 if inner.is_ascii_alphabetic() {
                     break;
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_is_shown_and_then_only_what_is_new() {
+    fn tail_is_followed_by_new_lines_only() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("chat-0.log");
         std::fs::write(&path, "one\ntwo\nthree\nhal").unwrap();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_node_gets_the_known_ones() {
+    fn unknown_node_lists_the_known_ones() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("chat-0.log"), "").unwrap();
         let failure = logs(folder.path(), Some("chat-9")).unwrap_err();

@@ -1,4 +1,4 @@
-//! `tim man`: manual pages made of the same description as the help, for packagers and for `man ./tim.1`.
+//! `tim man`: generates man pages from the same definition as the help.
 
 use crate::arguments::{ManArguments, command};
 use crate::exit::Exit;
@@ -9,10 +9,10 @@ use crate::verbs::version::VERSION;
 use std::io::Write;
 use std::path::Path;
 
-/// Writes one page per verb into a folder, or prints the first page.
+/// Writes one page per subcommand to a directory, or prints the top-level page.
 ///
 /// # Errors
-/// The folder cannot be written.
+/// The directory cannot be written.
 pub fn run(terminal: &Terminal, arguments: &ManArguments) -> Outcome {
     let mut root = command();
     root.build();
@@ -30,7 +30,7 @@ pub fn run(terminal: &Terminal, arguments: &ManArguments) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// The command and its subcommands at every depth, each with the name of its page.
+/// Returns the command and all nested subcommands, each with the name of its page.
 fn pages<'a>(name: &str, command: &'a clap::Command) -> Vec<(String, &'a clap::Command)> {
     let visible = command.get_subcommands().filter(|inner| !inner.is_hide_set());
     let nested = visible.flat_map(|inner| pages(&format!("{name}-{}", inner.get_name()), inner));
@@ -43,7 +43,7 @@ fn write(path: &Path, command: &clap::Command, name: &str) -> std::io::Result<()
     std::fs::File::create(path)?.write_all(&page(command, name)?)
 }
 
-/// The page. The examples, which help shows first, become a section; man has an order of its own.
+/// Renders a page. The examples, which help shows first, become a section in man's usual order.
 fn page(command: &clap::Command, name: &str) -> std::io::Result<Vec<u8>> {
     let examples = command
         .get_before_help()
@@ -75,7 +75,7 @@ fn page(command: &clap::Command, name: &str) -> std::io::Result<Vec<u8>> {
 fn write_examples(page: &mut Vec<u8>, examples: &str) -> std::io::Result<()> {
     writeln!(page, ".SH EXAMPLES\n.nf")?;
     for line in examples.lines().filter(|line| *line != "Examples") {
-        // A dot at the beginning is a command to the formatter, a backslash one anywhere.
+        // roff treats a leading dot and any backslash as markup.
         writeln!(page, "\\&{}", line.trim_start().replace('\\', "\\\\"))?;
     }
     writeln!(page, ".fi")
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_verb_has_a_page_with_its_examples_and_options() {
+    fn each_subcommand_has_man_page_with_examples_and_options() {
         let mut root = command();
         root.build();
         for verb in root.get_subcommands() {

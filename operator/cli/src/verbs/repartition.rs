@@ -36,7 +36,7 @@ use wait::Goal;
 /// Number of names that an error lists.
 const NAMES_MAX: usize = 10;
 
-/// What all repartition subcommands need.
+/// State shared by all repartition subcommands.
 pub struct Context<'a> {
     terminal: &'a Terminal,
     target: &'a dyn Target,
@@ -46,7 +46,6 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// The context of this process.
     pub fn new(
         terminal: &'a Terminal,
         target: &'a dyn Target,
@@ -203,7 +202,7 @@ impl<'a> Context<'a> {
         document
     }
 
-    /// How to remove the database that a finished repartition has left without partitions.
+    /// Returns a hint for removing the database that a finished repartition has left without partitions.
     async fn removal_hint(&self, document: &RepartitionDocument, phase: Phase) -> Option<NextStep> {
         let vacated = match phase {
             Phase::Completed => document.source.as_deref()?,
@@ -243,7 +242,7 @@ fn phase(object: &TimRepartition) -> Phase {
         .unwrap_or_default()
 }
 
-/// The named repartition, else the active one, else the latest.
+/// Returns the named repartition, or else the active one, or else the latest.
 fn select(mut all: Vec<TimRepartition>, cluster: &str, name: Option<&str>) -> Outcome<TimRepartition> {
     order_by_turn(&mut all);
     let matches = |object: &TimRepartition| name.is_none_or(|name| object.name_any() == name);

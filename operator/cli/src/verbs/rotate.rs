@@ -113,7 +113,7 @@ fn key_location(target: &dyn Target, cluster: &str) -> String {
 async fn request(target: &dyn Target, cluster: &str, generation: u32, limit: Duration) -> Outcome<()> {
     let is_refused = |status: &StorageKeyStatus| status.phase == StorageKeyPhase::Refused;
     let deadline = Instant::now() + limit;
-    // An earlier refusal must not be taken for the answer to this request.
+    // An earlier refusal must not be mistaken for the response to this request.
     if target
         .storage_key(cluster)
         .await?

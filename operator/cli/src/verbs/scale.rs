@@ -10,15 +10,15 @@ use jiff::Timestamp;
 use std::time::Duration;
 use tim_catalogue::{command_line, configuration};
 
-/// How often the wait looks.
+/// Poll interval of `--wait`.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// How long `--wait` waits without `--timeout`.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
-/// Scales.
+/// Sets the replica count, and optionally waits for it.
 ///
 /// # Errors
-/// The cluster does not exist, nobody would carry the change out, or the wait ran out.
+/// The cluster does not exist, a local one has no supervisor, or the wait timed out.
 pub async fn run(
     terminal: &Terminal,
     target: &dyn Target,
@@ -48,7 +48,7 @@ pub async fn run(
     if arguments.dry_run {
         let line = format!("{cluster}: {change} (dry run: nothing was changed)");
         match target.scale_patch(&cluster, arguments.replicas) {
-            // The patch alone is the result, so that a script can run it.
+            // Only the patch goes to standard output, so that a script can run it.
             Some(patch) => {
                 terminal.message(line);
                 terminal.data(&patch);
@@ -72,7 +72,7 @@ async fn wait(terminal: &Terminal, target: &dyn Target, cluster: &str, limit: Du
     loop {
         let status = StatusDocument::of(&target.observe(cluster).await?, Timestamp::now());
         let settled = usize::try_from(status.replicas).is_ok_and(|wanted| status.nodes.len() == wanted);
-        // Other troubles, such as a webhook that fails, are none of its business.
+        // Unrelated problems, such as a failing webhook, do not prolong the wait.
         let as_wanted = match status.verdict {
             Verdict::Healthy | Verdict::Degraded => status.serving == status.replicas,
             Verdict::Paused => status.replicas == 0,

@@ -1,4 +1,4 @@
-//! `tim status`: one screen, again and again, or a document.
+//! `tim status`: prints the status once, continuously, or as a document.
 
 use crate::arguments::StatusArguments;
 use crate::exit::Exit;
@@ -12,14 +12,14 @@ use jiff::Timestamp;
 use std::time::Duration;
 use tim_catalogue::command_line;
 
-/// How often a watched screen is drawn.
+/// Refresh interval of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a wait looks.
+/// Poll interval of `--wait-for`.
 const WAIT_INTERVAL: Duration = Duration::from_millis(250);
 /// How long `--wait-for` waits without `--timeout`.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// What is common to all ways of looking.
+/// State shared by the one-shot, watch and wait modes.
 struct View<'a> {
     terminal: &'a Terminal,
     target: &'a dyn Target,
@@ -31,7 +31,7 @@ struct View<'a> {
 /// Shows the status.
 ///
 /// # Errors
-/// The cluster does not exist, or the target cannot be asked at all.
+/// The cluster does not exist, or the target is unreachable.
 pub async fn run(
     terminal: &Terminal,
     target: &dyn Target,
@@ -91,7 +91,7 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Draws again and again; where nothing can be drawn over, one line per change.
+    /// Redraws the screen periodically. Without a capable terminal, prints one line per change.
     async fn watch(&self) -> Outcome {
         let mut last = String::new();
         let live = self.terminal.can_watch() && !self.format.is_document();

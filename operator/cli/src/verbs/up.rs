@@ -1,6 +1,7 @@
-//! `tim up`: runs clusters on this machine, in the foreground or detached.
+//! `tim up`: runs local clusters, in the foreground or detached.
 //!
-//! Progress goes to standard error, the block that ends with "Try next" and the events after it to standard output.
+//! Progress goes to standard error. The summary that ends with "Try next", and the events after it, go to standard
+//! output.
 
 mod block;
 mod detach;
@@ -33,14 +34,14 @@ use tim_local::view;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
-/// Whether somebody was asked and answered.
+/// Whether the user was prompted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Yes,
     No,
 }
 
-/// What a start is about.
+/// The inputs for starting one cluster.
 struct Start<'a> {
     terminal: &'a Terminal,
     arguments: &'a UpArguments,
@@ -50,14 +51,14 @@ struct Start<'a> {
     /// `--port`, if it applies to this cluster.
     port: Option<u16>,
     program: PathBuf,
-    /// What people type to run `tim`.
+    /// The command with which the user runs `tim`.
     command: &'static str,
 }
 
-/// Starts.
+/// Starts the clusters.
 ///
 /// # Errors
-/// The files have mistakes, something is taken, or the nodes cannot be started.
+/// The manifests are invalid, a port or the cluster is in use, or the nodes cannot be started.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) -> Outcome {
     let mut began = Instant::now();
     let parent = parent_directory(global);
@@ -80,7 +81,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     };
     let building = Instant::now();
     let program = program::find(terminal, arguments.background)?;
-    // A build is no part of the start; cargo has told how long it took.
+    // Exclude the build from the startup time. Cargo reports it separately.
     began += building.elapsed();
     let start = |(index, (source, loaded)): (usize, (Source, Loaded))| {
         let start = Start {
@@ -117,7 +118,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     start.foreground(loaded, narrator).await
 }
 
-/// Says what a start would do; the files have been checked.
+/// Prints what a start would do. The manifests must have been validated.
 fn would_do(
     terminal: &Terminal,
     directory: &LocalDirectory,
@@ -189,7 +190,7 @@ fn load(files: &[PathBuf], arguments: &UpArguments) -> Outcome<Vec<(Source, Load
         .collect()
 }
 
-/// Mistakes in files, one per line.
+/// Converts manifest errors to a failure with one line each.
 pub(super) fn source_failure(error: SourceError) -> Failure {
     match error {
         SourceError::Refused(report) => Failure::from_report(report),
@@ -245,10 +246,10 @@ impl Start<'_> {
         })
     }
 
-    /// Asks before `--fresh` deletes existing data.
+    /// Prompts before `--fresh` deletes existing data.
     fn confirm_fresh(&self) -> Outcome<Asked> {
         let folder = self.directory.cluster(&self.cluster);
-        // The command that started a background process has already asked.
+        // The command that started a background process has already prompted.
         let is_confirmed = self.arguments.background && self.arguments.yes;
         if !self.arguments.fresh || is_confirmed || !folder.root().exists() {
             return Ok(Asked::No);
@@ -299,7 +300,7 @@ impl Start<'_> {
         while let Some(event) = told.recv().await {
             let ready = matches!(event, tim_local::event::Event::Ready { .. });
             narrator.tell(event);
-            // A background process leaves the block to the command that started it.
+            // A background process leaves the summary to the command that started it.
             if ready && !self.arguments.background {
                 self.show_block().await?;
             }
@@ -312,7 +313,7 @@ impl Start<'_> {
         }
     }
 
-    /// What the supervisor logs goes beside the nodes' logs: the terminal is for what people want to know.
+    /// Sends the supervisor's log to a file beside the nodes' logs, to keep the terminal for user-facing events.
     fn log_to_file(&self) -> Outcome<()> {
         let path = self.directory.cluster(&self.cluster).supervisor_log();
         let failed = |error: FileError| Failure::unexpected(&error);
@@ -324,12 +325,12 @@ impl Start<'_> {
         let subscriber = tracing_subscriber::fmt()
             .with_writer(std::sync::Mutex::new(file))
             .with_ansi(false);
-        // A second start in one process keeps the first one's log.
+        // Fails if a subscriber is already installed, which then stays in use.
         subscriber.try_init().ok();
         Ok(())
     }
 
-    /// Keys and chats do not belong into anybody's repository.
+    /// Writes `.tim/.gitignore`, so that keys and messages are not committed.
     fn keep_out_of_version_control(&self) -> Outcome<()> {
         let path = self.directory.root().join(".gitignore");
         write_if_changed(&path, b"*\n", Readers::Everyone)
@@ -375,7 +376,7 @@ fn supervisor_failure(error: SupervisorError) -> Failure {
     }
 }
 
-/// The first signal stops cleanly, a second one at once.
+/// Requests a graceful stop on the first signal, and an immediate one on the second.
 async fn stop_on_signals(stop: watch::Sender<Stop>) {
     let kinds = [
         SignalKind::interrupt(),

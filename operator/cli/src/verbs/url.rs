@@ -1,4 +1,4 @@
-//! `tim url`: where clients connect, and what to paste into a client of one's own.
+//! `tim url`: prints client URLs, or the commands to run an example client.
 
 use crate::arguments::{ClientLanguage, Global, UrlArguments};
 use crate::exit::Exit;
@@ -10,7 +10,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tim_client::Address;
 
-/// Version of the document.
 const SCHEMA_VERSION: u32 = 1;
 
 /// Output of `tim url`.
@@ -37,10 +36,10 @@ pub struct NodeUrls {
     pub chat_page: String,
 }
 
-/// Shows the addresses.
+/// Prints the URLs.
 ///
 /// # Errors
-/// No cluster of that name runs here.
+/// No local cluster of that name is running.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &UrlArguments) -> Outcome {
     let LocalServer {
         cluster,
@@ -82,7 +81,7 @@ impl NodeUrls {
     }
 }
 
-/// Where the example in a language is, what it needs once, and how it is run.
+/// Returns an example client's directory, setup command and run command.
 fn example(language: ClientLanguage) -> (&'static str, Option<&'static str>, &'static str) {
     match language {
         ClientLanguage::Javascript => ("javascript", Some("npm ci"), "node client.mjs"),
@@ -92,8 +91,8 @@ fn example(language: ClientLanguage) -> (&'static str, Option<&'static str>, &'s
     }
 }
 
-/// Lines for two terminals of somebody who writes a client in a language: the example, running against this cluster. Each
-/// terminal gets all that it needs. The names are others than those of `tim chat`, which has made passwords for its own.
+/// Returns self-contained commands for two terminals that run the example client against this cluster. They avoid the
+/// account names of `tim chat`, whose passwords are generated.
 fn snippet(language: ClientLanguage, document: &UrlDocument) -> Vec<String> {
     let urls: Vec<&str> = document
         .nodes

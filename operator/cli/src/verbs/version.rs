@@ -17,7 +17,6 @@ pub struct VersionDocument {
     pub version: &'static str,
 }
 
-/// The version of this program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Shows the version.

@@ -1,4 +1,4 @@
-//! `tim accounts import` against a listener that answers as a node's administrators' API does, and against a node.
+//! `tim accounts import`, against a mock admin API and against a real node.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,16 +17,16 @@ use std::sync::{Arc, Mutex};
 use tim_client::wire::IdScheme;
 use tim_client::{Client, ConnectError, Credentials, Options, Server};
 
-/// What a listener was sent, and how it answers.
+/// A mock admin API that records the request bodies.
 #[derive(Clone, Default)]
 struct Listener {
     bodies: Arc<Mutex<Vec<String>>>,
-    /// Answers of error, which come first.
+    /// Error statuses to return before the first success.
     failures: Arc<Mutex<Vec<StatusCode>>>,
 }
 
 impl Listener {
-    /// Serves until the test ends; its address.
+    /// Serves until the test ends, and returns its address.
     fn start(&self) -> String {
         let (listener, taking) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), self.clone());
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -79,7 +79,7 @@ fn import(input: &str, more: &[&str]) -> Output {
         .spawn()
         .unwrap();
     let (mut stdin, input) = (command.stdin.take().unwrap(), input.to_owned());
-    // It may end before it has read everything.
+    // The process may exit before it has read all input.
     let writer = std::thread::spawn(move || drop(stdin.write_all(input.as_bytes())));
     let output = command.wait_with_output().unwrap();
     writer.join().unwrap();
@@ -95,7 +95,7 @@ fn told(output: &Output) -> String {
 }
 
 #[test]
-fn lines_go_in_batches_and_wrong_ones_are_named_by_their_number_in_the_input() {
+fn import_sends_batches_and_reports_input_line_numbers() {
     let listener = Listener::default();
     let url = listener.start();
     let mut lines: Vec<String> = (0..1_200).map(|number| line(&format!("user{number}"))).collect();
@@ -140,7 +140,7 @@ fn lines_go_in_batches_and_wrong_ones_are_named_by_their_number_in_the_input() {
 }
 
 #[test]
-fn a_dry_run_contacts_nobody() {
+fn dry_run_contacts_no_server() {
     let listener = Listener::default();
     let url = listener.start();
     let output = import(&format!("{}\n{{\n", line("bob")), &["--url", &url, "--dry-run"]);
@@ -153,7 +153,7 @@ fn a_dry_run_contacts_nobody() {
 }
 
 #[test]
-fn what_passes_is_tried_again_and_what_does_not_stops_with_the_place() {
+fn transient_error_is_retried_and_permanent_one_names_the_line() {
     let listener = Listener::default();
     let url = listener.start();
     listener
@@ -175,7 +175,7 @@ fn what_passes_is_tried_again_and_what_does_not_stops_with_the_place() {
     assert!(!self::told(&output).contains("hidden"));
 }
 
-/// As the reference engine stores a password: bcrypt over the id's bytes, its salt, the domain and the password.
+/// Hashes a password as upstream tim does: bcrypt over the ID's bytes, its salt, the domain and the password.
 fn reference_hash(name: &str, domain: &str, password: &str) -> String {
     let ids = IdScheme::default();
     let number = ids.number_of(&ids.account_id(name, domain)).unwrap();
@@ -195,7 +195,7 @@ async fn log_in(url: &str, password: &str) -> Result<String, ConnectError> {
 
 #[test]
 #[ignore = "starts processes"]
-fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
+fn imported_account_logs_in_with_its_old_password() {
     crate::common::ensure_node_program();
     let place = Place::with_example();
     let at = |name: &str| place.folder.path().join(name);
@@ -212,7 +212,7 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
         json!({"name": "dora", "domain": "example.org", "passwordHash": hash}).to_string(),
     ];
     std::fs::write(at("accounts.ndjson"), input.join("\n")).unwrap();
-    // Token and authority are those that were made with the cluster.
+    // The token and the CA default to those generated with the cluster.
     let call = ["accounts", "import", "accounts.ndjson", "--output", "json"];
     for (created, existing) in [(2, 0), (0, 2)] {
         let output = place.run(&call);
@@ -239,7 +239,7 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
 
 #[test]
 #[ignore = "starts processes"]
-fn accounts_go_into_a_node_that_shows_a_certificate_of_the_users_own() {
+fn import_works_with_externally_issued_certificate() {
     crate::common::ensure_node_program();
     let place = Place::with_example();
     place.declare_listeners([("admin", "tls: true, certificateSecretRef: {name: chat-tls}")]);

@@ -1,4 +1,4 @@
-//! `tim bench` against a server that keeps no promise: it says how many messages met which fate, and fails.
+//! `tim bench` against a deliberately faulty server: it counts each kind of fault, and fails.
 
 #![allow(
     clippy::unwrap_used,
@@ -19,7 +19,7 @@ use tim_client::wire::frame::{ClientFrame, server_frame};
 use tim_client::wire::{Command, Encoding, Tid, TimAck, TimAuth, TimMessage, WireStruct};
 use tokio::sync::mpsc;
 
-/// What this server does with messages of that number.
+/// The sequence numbers of the messages that the server mishandles.
 const VANISHES: u64 = 5;
 const IS_NOT_DELIVERED: u64 = 7;
 const IS_DELIVERED_TWICE: u64 = 9;
@@ -105,7 +105,7 @@ fn pass_on(
     }
 }
 
-/// Runs the server; its address.
+/// Starts the server, and returns its address.
 fn start() -> String {
     let (ready, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
@@ -128,7 +128,7 @@ fn start() -> String {
 }
 
 #[test]
-fn what_another_server_loses_doubles_reorders_and_forgets_is_counted() {
+fn bench_counts_lost_duplicated_reordered_and_unanswered_messages() {
     let place = Place::empty();
     let url = start();
     let run = place.run(&[
@@ -161,7 +161,7 @@ fn what_another_server_loses_doubles_reorders_and_forgets_is_counted() {
     let checks = &document["figures"]["checks"];
     let fates = ["lost", "duplicated", "reordered", "unanswered"].map(|name| checks[name].as_u64());
     assert_eq!(fates, [Some(1); 4], "{checks:#}");
-    // On a busy machine some of the twenty are not sent in their second.
+    // On a busy machine, fewer than twenty messages may be sent within the second.
     let stored = checks["stored"].as_u64().unwrap();
     assert!((IS_OVERTAKEN..20).contains(&stored), "{checks:#}");
     assert!(document["figures"]["echo"]["count"].as_u64() == Some(stored) && document["passed"] == false);

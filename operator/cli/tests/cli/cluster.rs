@@ -1,4 +1,4 @@
-//! Real clusters of real processes: started, killed, scaled, split, chatted with.
+//! Local clusters of real processes: start, kill, scale, split and chat.
 
 #![allow(
     clippy::unwrap_used,
@@ -32,12 +32,12 @@ fn pids(status: &Value) -> Vec<u64> {
         .collect()
 }
 
-/// The first line of the answer to `GET path`.
+/// Returns the status line of the response to `GET path`.
 fn get(url: &str, path: &str) -> String {
     crate::common::http(url, "GET", path)
 }
 
-/// The path of an address, without what a reader of the page is for.
+/// Returns the path of a URL.
 fn path_of(url: &str) -> &str {
     let rest = url.split_once("//").unwrap().1;
     rest.find('/')
@@ -46,7 +46,7 @@ fn path_of(url: &str) -> &str {
 
 #[test]
 #[ignore = "starts processes"]
-fn up_prints_a_block_in_which_every_address_answers_and_stops_cleanly() {
+fn up_prints_working_urls_and_stops_gracefully() {
     let place = place();
     let mut up = place.start(&["up", "chat.yaml"]);
     let block = up.await_output("Ctrl-C stops the cluster and keeps its data.");
@@ -132,7 +132,7 @@ fn every_printed_address_answers(block: &str) {
     }
 }
 
-/// What people look for first: how large, how far, and nothing that looks like trouble.
+/// Checks that the output shows sizes and progress, and no warnings.
 fn figures_are_told(place: &Place, progress: &str) {
     assert!(progress.contains("databases migrated (schema 9)"), "{progress}");
     let status = place.await_status("sizes and lags", |status| {
@@ -165,7 +165,7 @@ fn another_up_is_refused(place: &Place, taken: u16) {
 
 #[test]
 #[ignore = "starts processes"]
-fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once() {
+fn up_creates_manifest_and_restart_starts_each_node_once() {
     crate::common::ensure_node_program();
     let place = Place::empty();
     let up = place.run(&["up", "--detach", "--replicas", "2"]);
@@ -199,7 +199,7 @@ fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once
     let second = place.run(&["up", "--detach", "--replicas", "2"]);
     let told = String::from_utf8_lossy(&second.stderr);
     assert_eq!(second.status.code(), Some(0), "{}", place.logs());
-    // A count that takes long is left out.
+    // The message count is omitted if counting is slow.
     let kept = [
         "kept, 0 messages, --fresh starts over",
         "kept, --fresh starts over",
@@ -228,7 +228,7 @@ fn bob_lines(output: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "starts processes"]
-fn the_file_is_watched_commands_hold_until_then_and_a_mistake_changes_nothing() {
+fn manifest_edit_overrides_commands_unless_invalid() {
     let place = place();
     place.edit("replicas: 3", "replicas: 1");
     let mut up = place.start(&["up", "chat.yaml"]);
@@ -274,7 +274,7 @@ fn each_mistake_is_reported_once(place: &Place, up: &crate::common::Running) {
 
 #[test]
 #[ignore = "starts processes"]
-fn one_file_is_enough_for_one_node_and_zero_replicas_keep_the_data() {
+fn single_node_needs_no_databases_and_zero_replicas_keep_data() {
     let place = place();
     let minimal = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata:\n  name: chat\nspec:\n  replicas: 1\n";
     std::fs::write(place.file(), minimal).unwrap();
@@ -301,7 +301,7 @@ fn one_file_is_enough_for_one_node_and_zero_replicas_keep_the_data() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_database_that_does_not_answer_is_named_while_the_start_waits_for_it() {
+fn startup_names_the_unreachable_database() {
     let place = place();
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-d1\nstringData:\n  dsn: postgres://tim:hidden-word@127.0.0.1:9/d1\n";
     let example = std::fs::read_to_string(place.file()).unwrap();

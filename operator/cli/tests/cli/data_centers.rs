@@ -1,4 +1,4 @@
-//! The session of the data centre guide, on the example manifest.
+//! Follows the data centre guide, on the example manifest.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -26,7 +26,7 @@ fn status(place: &Place, cluster: &str) -> Value {
     .unwrap()
 }
 
-/// Waits until west reports east like that, and north in sync.
+/// Waits until west's report of east matches `wanted`, and north is in sync.
 fn await_east(place: &Place, wanted: impl Fn(&Value) -> bool) {
     await_that("the expected state of east", || {
         let peers = status(place, "west")["dataCenters"].take();

@@ -1,4 +1,4 @@
-//! The session of the federation guide, on the example manifest.
+//! Follows the federation guide, on the example manifest.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! The frame of every command: streams, colour, exit codes, targets. No node runs here.
+//! Behaviour common to all commands: streams, colour, exit codes and targets. These tests start no node.
 
 #![allow(
     clippy::unwrap_used,
@@ -14,7 +14,7 @@ use tim_crds::TimCluster;
 use tim_local::directory::LocalDirectory;
 use tim_local::objects::ObjectStore;
 
-/// A folder with a cluster that is known and does not run.
+/// Creates a directory with a stopped cluster.
 fn stopped_cluster() -> Place {
     let place = Place::with_example();
     let text = std::fs::read_to_string(place.file()).unwrap();
@@ -33,7 +33,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Every verb, and more ways to call it than one.
+/// Invocations of every subcommand, some in several forms.
 const CALLS: [&[&str]; 52] = [
     &[],
     &["--help"],
@@ -99,7 +99,7 @@ const CALLS: [&[&str]; 52] = [
 ];
 
 #[test]
-fn no_verb_is_left_out_of_the_calls() {
+fn calls_cover_every_subcommand() {
     for verb in tim_cli::arguments::command().get_subcommands() {
         let name = verb.get_name();
         assert!(CALLS.iter().any(|call| call.first() == Some(&name)), "{name}");
@@ -133,28 +133,28 @@ fn colour_can_be_forced_and_forbidden() {
     let place = stopped_cluster();
     let forced = place.run(&["status", "--color", "always"]);
     assert!(text(&forced).contains('\u{1b}'));
-    // Asked for on the command line it wins over the environment, which speaks of everything.
+    // The flag takes precedence over the environment.
     let forbidden = place.tim(&["status", "--color", "never"]).output().unwrap();
     assert!(!text(&forbidden).contains('\u{1b}'));
 }
 
-/// Everything that a command writes when a terminal is in front of it.
+/// Runs a command on a pty, and returns all its output.
 pub(crate) fn on_terminal(mut command: Command) -> String {
     let terminal = nix::pty::openpty(None, None).unwrap();
     let shown = File::from(terminal.slave);
     command.stdout(shown.try_clone().unwrap()).stderr(shown);
     let mut child = command.spawn().unwrap();
-    // The command holds the terminal's other side open.
+    // The command still holds the pty's other end open.
     drop(command);
     let mut text = Vec::new();
-    // A terminal ends with an error when nobody holds its other side any more.
+    // Reading a pty fails once its other end is closed.
     let _ = File::from(terminal.master).read_to_end(&mut text);
     child.wait().unwrap();
     String::from_utf8_lossy(&text).into_owned()
 }
 
 #[test]
-fn a_terminal_is_shown_no_colour_that_it_or_its_user_does_not_want() {
+fn colour_is_off_on_dumb_terminal_or_by_opt_out() {
     let place = stopped_cluster();
     let shown = |call: &[&str], name: &str, value: &str| {
         let mut command = place.tim(call);
@@ -178,7 +178,7 @@ fn no_line_is_wider_than_110_columns() {
         .filter(|call| !matches!(call.first(), Some(&"completion" | &"man")))
     {
         for line in text(&place.run(call)).lines() {
-            // Messages of errors are one line however long; tables and help are not.
+            // Error messages are never wrapped; tables and help are.
             let is_error = line.contains("TIM-");
             assert!(is_error || line.chars().count() <= 110, "tim {call:?}: {line}");
         }
@@ -239,7 +239,7 @@ fn every_code_is_explained_offline() {
     let explained = |code: &str| {
         let output = place.run(&["explain", code]);
         assert_eq!(output.status.code(), Some(0), "{code}");
-        // Lines are wrapped where they end on the screen.
+        // Compare words, because the output is wrapped.
         let words: Vec<String> = text(&output).split_whitespace().map(str::to_owned).collect();
         words.join(" ")
     };
@@ -291,7 +291,7 @@ fn each_exit_code_is_reached() {
 }
 
 #[test]
-fn unknown_names_end_with_exit_2_and_the_known_ones() {
+fn unknown_name_exits_2_and_lists_known_ones() {
     let place = stopped_cluster();
     let unknown = place.run(&["status", "chatt"]);
     assert_eq!(unknown.status.code(), Some(2));
@@ -320,7 +320,7 @@ fn unknown_names_end_with_exit_2_and_the_known_ones() {
 }
 
 #[test]
-fn a_misspelt_verb_or_option_gets_the_nearest() {
+fn misspelt_subcommand_or_option_gets_suggestion() {
     let place = Place::empty();
     let verb = text(&place.run(&["stauts"]));
     assert!(
@@ -334,7 +334,7 @@ fn a_misspelt_verb_or_option_gets_the_nearest() {
 }
 
 #[test]
-fn changing_commands_say_what_they_act_on_first_and_a_dry_run_changes_nothing() {
+fn dry_run_names_its_target_and_changes_nothing() {
     let place = stopped_cluster();
     let object = place.folder.path().join(".tim/objects/TimCluster/chat.yaml");
     let before = std::fs::read(&object).unwrap();
@@ -346,7 +346,7 @@ fn changing_commands_say_what_they_act_on_first_and_a_dry_run_changes_nothing() 
     );
     assert!(text(&dry).contains("replicas 3 → 5"));
     assert_eq!(std::fs::read(&object).unwrap(), before);
-    // The file differs from the object by then, so that there is something to tell.
+    // Make the manifest differ from the object, so that there is a change to show.
     place.edit("replicas: 3", "replicas: 4");
     let calls: [(&[&str], &str); 3] = [
         (&["up", "chat.yaml", "--dry-run", "--fresh"], "replicas 3 → 4"),
@@ -401,7 +401,7 @@ fn documents_of_every_reading_command_fit_their_committed_schema() {
 }
 
 #[test]
-fn mistakes_in_a_file_are_told_with_line_and_nearest_name_and_nothing_is_made() {
+fn invalid_manifest_reports_line_and_creates_nothing() {
     let place = Place::with_example();
     place.edit("replicas: 3", "replica: 3");
     let output = place.run(&["up", "chat.yaml"]);
@@ -423,7 +423,7 @@ fn a_dry_run_in_an_empty_folder_leaves_it_empty() {
 }
 
 #[test]
-fn manual_pages_are_written_for_every_verb() {
+fn man_pages_cover_every_subcommand() {
     let place = Place::empty();
     let output = place.run(&["man", "--to", "man1"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
@@ -455,7 +455,7 @@ fn two_clusters_of_one_name_in_two_namespaces_are_refused_here() {
 }
 
 #[test]
-fn kubectl_is_answered_when_it_completes() {
+fn kubectl_completion_lists_candidates() {
     let folder = tempfile::tempdir().unwrap();
     let plugin = folder.path().join("kubectl_complete-tim");
     std::os::unix::fs::symlink(crate::common::program(), &plugin).unwrap();
@@ -488,7 +488,7 @@ fn as_a_plugin_of_kubectl_it_acts_on_kubernetes() {
 }
 
 #[test]
-fn who_names_a_context_never_acts_on_the_cluster_of_this_machine() {
+fn context_option_never_selects_local_cluster() {
     let place = stopped_cluster();
     for call in [&["down", "chat"][..], &["up", "chat.yaml"], &["url"], &["bench"]] {
         let output = place.tim(call).args(["--context", "prod"]).output().unwrap();

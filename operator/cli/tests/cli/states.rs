@@ -1,5 +1,5 @@
-//! States that a local cluster can be in, and what `tim status` says of each. Messages must fail where the verdict says
-//! so, and be stored where it does not.
+//! Puts a local cluster into each state and checks the verdict of `tim status`. Messages must fail if the verdict
+//! reports an outage, and be stored otherwise.
 
 #![allow(
     clippy::unwrap_used,
@@ -16,7 +16,7 @@ use std::cell::RefCell;
 use std::time::Instant;
 use tim_test_support::database::{Kind, Server};
 
-/// Three nodes on two databases of a PostgreSQL, and somebody who sends.
+/// Three nodes on two PostgreSQL databases, and a probe client.
 struct World {
     place: Place,
     up: Running,
@@ -24,7 +24,7 @@ struct World {
     probe: Probe,
 }
 
-/// A state, and how the world gets into it and out of it.
+/// A state, and how to enter and leave it.
 struct State {
     name: &'static str,
     enter: fn(&World),
@@ -32,7 +32,7 @@ struct State {
     code: Option<&'static str>,
     reason: &'static str,
     meaning: &'static str,
-    /// Whether messages fail in it; then nobody sends until the verdict is there, which must not need that.
+    /// Whether messages fail in it. The probe then pauses until the verdict appears, which must not depend on traffic.
     fails: bool,
     leave: fn(&World),
 }
@@ -171,7 +171,7 @@ impl World {
     }
 
     fn signal(&self, signal: &str, nodes: &[usize]) {
-        // Asked before the first one is stopped.
+        // Read the status before the first node is stopped.
         let status = self.place.status();
         for node in nodes {
             kill(signal, status["nodes"][node]["pid"].as_u64().unwrap());
@@ -189,7 +189,7 @@ impl World {
         kill("-CONT", self.supervisor());
     }
 
-    /// Asks a node to drain, once: the drain ends by itself when nobody asks any more.
+    /// Requests a drain once. It ends by itself, because the request is not repeated.
     fn drain(&self, node: usize) {
         let status = self.place.status();
         let admin = status["nodes"][node]["adminUrl"].as_str().unwrap();
@@ -234,7 +234,7 @@ impl World {
 }
 
 impl State {
-    /// A state that is over is over with all that it left behind, before the next one begins.
+    /// Returns whether the cluster has fully recovered, so that the next state can begin.
     fn is_past(status: &Value) -> bool {
         status["verdict"] == "HEALTHY"
             && status["roomToLoseANode"] == Value::Bool(true)
@@ -250,7 +250,7 @@ impl State {
     }
 }
 
-/// What is said from the first moment on, until the cluster is healthy.
+/// Checks every verdict from the start until the cluster is healthy.
 fn a_fresh_start_is_progress(place: &Place) -> Value {
     let mut wait = Wait::new();
     loop {
@@ -260,7 +260,7 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
             place.logs()
         );
         let output = place.run(&["status", "--output", "json"]);
-        // At first there is not even an object to tell about.
+        // At first, the TimCluster does not exist yet.
         let Ok(status) = serde_json::from_slice::<Value>(&output.stdout) else {
             continue;
         };
@@ -275,7 +275,7 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
 }
 
 #[test]
-fn every_state_has_its_verdict_and_none_is_healthy_while_messages_fail() {
+fn verdict_matches_each_state_and_message_outcomes() {
     let mut world = World::start();
     // A new cluster is HEALTHY before all three nodes are Raft voters, and the expected verdicts assume three.
     world.await_health("startup");

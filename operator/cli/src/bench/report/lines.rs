@@ -1,4 +1,4 @@
-//! What a load has come to, for people.
+//! Renders the benchmark report as text.
 
 use super::super::measured::Percentiles;
 use super::super::server_load::ServerFigures;
@@ -6,7 +6,6 @@ use super::{BenchDocument, FirstLogins, Reconnects, Storm};
 use crate::quantity::{bytes, count};
 
 impl BenchDocument {
-    /// For people.
     pub(in super::super) fn lines(&self) -> Vec<String> {
         let figures = &self.figures;
         let mut lines = vec![self.throughput()];
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_is_told_by_what_others_noticed_of_it() {
+    fn storm_report_shows_effect_on_message_latency() {
         let text = shown(
             "storm",
             Figures {
@@ -307,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_needed_is_told_per_operation() {
+    fn server_usage_is_shown_per_operation() {
         let text = shown(
             "relay",
             Figures {

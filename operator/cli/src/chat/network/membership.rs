@@ -77,7 +77,7 @@ impl Membership {
         all
     }
 
-    /// Deletes the notes of the clusters that no longer host the address.
+    /// Deletes the notes of the clusters that do not host the address.
     pub(super) fn forget_other_hosts(global: &Global, network: &Network) -> Outcome<()> {
         for membership in Self::of(global, network.address.as_deref().unwrap_or_default()) {
             if !network.hosts.iter().any(|host| host.id == membership.cluster_id) {

@@ -38,7 +38,7 @@ pub(super) enum Command<'a> {
     Block(&'a str),
     Help,
     Quit,
-    /// Not understood, and why.
+    /// An invalid command, with the error message.
     Wrong(String),
 }
 

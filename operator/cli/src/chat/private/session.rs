@@ -61,7 +61,7 @@ impl<'a> Session<'a> {
         mut events: Events,
         mut changes: PrivateEvents,
     ) -> Outcome {
-        // The client reads no response while its events are not taken.
+        // The client reads no response unless its events are consumed.
         let mut closed = tokio::spawn(async move {
             loop {
                 if let Event::Closed(reason) = events.next().await? {
@@ -90,7 +90,7 @@ impl<'a> Session<'a> {
                             command => self.typed(command).await,
                         }
                     }
-                    // An input that cannot be read has ended.
+                    // Treat a read error as the end of the input.
                     Ok(None) | Err(_) => break false,
                 },
                 Some(change) = changes.next() => Box::pin(self.changed(change)).await,

@@ -49,7 +49,7 @@ impl Session<'_> {
         );
     }
 
-    /// Takes the line that follows a prompt.
+    /// Handles the line that follows a prompt.
     pub(super) async fn answer(&mut self, line: &str) {
         let Some(question) = self.prompt.take().map(|prompt| prompt.question) else {
             return;

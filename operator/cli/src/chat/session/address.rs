@@ -12,7 +12,7 @@ use tim_client::Confirm;
 use tim_client::encryption::{DeviceStore, Encryption, e2ee};
 use tim_client::network::{display_address, is_address, is_meant_as_address, read_address};
 
-/// What a session knows if it is an address's.
+/// The additional state of a session that is logged in as an address.
 pub(super) struct AddressChat {
     /// The names of the own hosts: the first, and the standby.
     pub(super) hosts: [String; 2],

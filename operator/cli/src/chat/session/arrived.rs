@@ -1,4 +1,4 @@
-//! What an event of the client shows, and what it changes.
+//! Handles and displays client events.
 
 use super::{MARK_READ_MAX, Session};
 use crate::terminal::{Colour, Painted, of_others};
@@ -9,11 +9,10 @@ use tim_client::wire::extension::message::{ATTACHMENT_NAME, FORWARDED, INCOMPLET
 use tim_client::wire::structs::{business, node_kind, operation};
 use tim_client::wire::{Command, ErrorCode, TimAck, TimMessage, TimNodes, TimPresence};
 
-/// A shorter wait is not told.
+/// A shorter wait is not reported.
 const NOTICEABLE: Duration = Duration::from_millis(300);
 
 impl Session<'_> {
-    /// Takes one event.
     pub(super) async fn event(&mut self, event: Event) {
         match event {
             Event::Message { message, .. } => self.message(&message, false).await,
@@ -80,7 +79,7 @@ impl Session<'_> {
         }
     }
 
-    /// What this account has done, and is not the answer to a line that was typed here.
+    /// Shows an action of this account that is not the response to a line typed here.
     async fn echo(&mut self, message: &TimMessage) {
         if let Some(erased) = erased(message) {
             self.note(&format!("you {erased}"));
@@ -249,16 +248,16 @@ impl Session<'_> {
                 _ => {}
             };
         }
-        // Already in the room: then one may talk there.
+        // Joining a room that the user is already in just switches to it.
         let already = ack.error.as_ref().and_then(|error| error.code) == Some(ErrorCode::HasExist.number());
         if let (Some(business::ADD_ROOM), true, Some(room)) = (operation, already, self.joining.take()) {
             return self.talk_in(&room);
         }
-        // Of no command: a line was too large, which its own refusal says.
+        // An error without a command means that a line was too large, which its own rejection reports.
         if ack.tim_type == 0 {
             return;
         }
-        // What rooms refuse is said twice: once with its names, and once bare.
+        // A room error arrives twice: with its operation and names, and without.
         if ack.tim_type == Command::Business.tim_type() && operation.is_none() {
             return;
         }
@@ -271,7 +270,7 @@ impl Session<'_> {
             self.set_asked(false);
         }
         match error.code.and_then(ErrorCode::from_number) {
-            // Friends already.
+            // Already friends.
             Some(ErrorCode::Repeated) => {}
             Some(ErrorCode::Account) if operation == Some(business::ADD_ROSTER) => self.peer_is_missing(),
             _ => {
@@ -282,7 +281,7 @@ impl Session<'_> {
     }
 }
 
-/// The message's text, after the number that it replies to and its attachment's name.
+/// Returns the message's text, prefixed with the number that it replies to and its attachment's name.
 fn content(message: &TimMessage) -> String {
     let key = |key| message.extend.as_ref().and_then(|keys| keys.get(key));
     let parts = [
@@ -299,7 +298,7 @@ fn content(message: &TimMessage) -> String {
     text.unwrap_or_else(|| "(no text)".to_owned())
 }
 
-/// What a notice that a message is gone says, and of which one.
+/// Describes a revoke or burn notice, with the number of the affected message.
 fn erased(message: &TimMessage) -> Option<String> {
     let does = match message.od_type {
         operation::REVOKE => "revoked",
@@ -309,7 +308,7 @@ fn erased(message: &TimMessage) -> Option<String> {
     Some(format!("{does} message #{}", message.mid.unwrap_or_default()))
 }
 
-/// What a lost connection, or a failed attempt to have another one, is told as.
+/// Describes a lost connection or a failed reconnect attempt.
 fn reconnecting(attempt: u32, wait: Duration, reason: &str) -> String {
     let what = if attempt <= 1 {
         "connection lost"
@@ -329,7 +328,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_that_is_gone_is_named_by_its_number() {
+    fn erased_message_is_named_by_its_number() {
         let revoke = TimMessage {
             mid: Some(5),
             ..TimMessage::direct("bob", operation::REVOKE)
@@ -339,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_connection_is_told_in_words_and_seconds() {
+    fn reconnect_notice_shows_reason_and_delay() {
         assert_eq!(
             reconnecting(1, Duration::ZERO, "closed by the server with 1012 "),
             "connection lost (closed by the server with 1012); reconnecting"

@@ -1,4 +1,4 @@
-//! What a typed line does.
+//! Executes typed lines.
 
 use super::Session;
 use super::contacts::NO_PEER;
@@ -8,7 +8,7 @@ use std::time::Instant;
 use tim_client::messenger::Chat;
 
 impl Session<'_> {
-    /// Sends a text, or does what a command says.
+    /// Sends a message or runs a command.
     pub(super) async fn typed(&mut self, line: &str) {
         let peer = self.peer_node.clone();
         let outcome = match command::read(line) {
@@ -21,7 +21,7 @@ impl Session<'_> {
                     return self.note("no message sent here yet; use /back NUMBER to revoke an earlier one");
                 }
             },
-            // The number would be that of another message, in the chat that one has left for the room.
+            // The number would select a different message, in the direct chat with the peer.
             Line::Burn(_) if self.room.is_some() => {
                 return self.note(&format!(
                     "/burn is not available in rooms; /room returns to the chat with {}",
@@ -99,7 +99,7 @@ impl Session<'_> {
         }
     }
 
-    /// From now on lines go there.
+    /// Switches to a room.
     pub(super) fn talk_in(&mut self, room: &str) {
         self.note(&format!(
             "now chatting in room {room}; others can join with /room join {room}"

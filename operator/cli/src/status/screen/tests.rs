@@ -78,7 +78,7 @@ fn shown(detail: Detail) -> Vec<String> {
 }
 
 #[test]
-fn one_line_says_verdict_reason_and_code() {
+fn headline_shows_verdict_reason_and_code() {
     let first = &shown(Detail::default())[0];
     for part in [
         "chat",
@@ -101,7 +101,7 @@ fn no_line_is_wider_than_the_limit() {
 }
 
 #[test]
-fn a_long_reason_takes_more_lines_and_the_code_one_of_its_own() {
+fn long_reason_wraps_and_code_gets_own_line() {
     let mut document = document();
     document.reason = "database d0: it refuses connections ".repeat(6);
     let lines = lines(&document, Detail::default(), Timestamp::UNIX_EPOCH);
@@ -121,13 +121,13 @@ fn a_long_reason_takes_more_lines_and_the_code_one_of_its_own() {
 }
 
 #[test]
-fn a_node_that_answers_tells_its_load() {
+fn responding_node_shows_its_load() {
     let text = shown(Detail::default()).join("\n");
     assert!(text.contains("5,203  1,840    11 ms    0  212 Mi"), "{text}");
 }
 
 #[test]
-fn a_partition_tells_size_and_commits_of_its_database() {
+fn partition_shows_database_size_and_commit_latency() {
     let text = shown(Detail::default()).join("\n");
     assert!(text.contains("STATE     SIZE  COMMIT P99  EPOCH"), "{text}");
     assert!(text.contains("41.0 Gi      4.1 ms     41"), "{text}");
@@ -140,7 +140,7 @@ fn a_partition_tells_size_and_commits_of_its_database() {
 }
 
 #[test]
-fn columns_that_nobody_fills_are_left_out() {
+fn empty_columns_are_omitted() {
     let first = |document: &StatusDocument| {
         let all = lines(document, Detail::default(), Timestamp::UNIX_EPOCH);
         all.into_iter()
@@ -174,7 +174,7 @@ fn the_footer_names_certificates_and_the_running_repartition() {
 }
 
 #[test]
-fn conditions_are_for_those_who_ask() {
+fn conditions_are_shown_only_when_verbose() {
     assert!(!shown(Detail::default()).join("\n").contains("NodeUnreachable"));
     assert!(
         shown(Detail {

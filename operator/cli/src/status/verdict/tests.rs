@@ -115,13 +115,13 @@ fn code(cause: &Cause) -> Option<String> {
 }
 
 #[test]
-fn all_well() {
+fn healthy_cluster() {
     assert_eq!(verdict(&healthy()), (Verdict::Healthy, None));
     assert!(room::to_lose_a_node(&healthy()));
 }
 
 #[test]
-fn a_fresh_start_is_progress_whatever_is_there_already() {
+fn first_start_is_progressing_at_every_stage() {
     let mut observed = healthy();
     for node in &mut observed.nodes {
         node.reply = None;
@@ -149,7 +149,7 @@ fn a_fresh_start_is_progress_whatever_is_there_already() {
 }
 
 #[test]
-fn one_node_stopped_by_a_signal_does_not_answer() {
+fn one_unresponsive_node() {
     let mut observed = healthy();
     observed.nodes[2].reply = None;
     assert_eq!(
@@ -226,7 +226,7 @@ fn a_join_that_never_ends_is_not_progress() {
 }
 
 #[test]
-fn nodes_that_cannot_start_say_why() {
+fn start_failure_is_reported_with_its_cause() {
     let mut observed = healthy();
     all_replies(&mut observed, |reply| {
         reply.set_state(NodeState::Joining);
@@ -308,7 +308,7 @@ fn draining() {
         ..DrainProgress::default()
     });
     assert_eq!(verdict(&observed), (Verdict::Progressing, code(&node::DRAINING)));
-    // Without sessions it has left at once; it says why until it is stopped or serves again.
+    // Without sessions, a node has left at once. It reports the cause until it is stopped or serves again.
     for (why, judged) in [
         (&node::DRAINING, Verdict::Progressing),
         (&node::NO_LEADER, Verdict::Degraded),
@@ -352,7 +352,7 @@ fn paused_by_annotation_hides_no_fault() {
 }
 
 #[test]
-fn what_fails_beside_serving_nodes_is_told() {
+fn problems_of_serving_nodes_are_reported() {
     let mut observed = healthy();
     let cause = &node::LOGIN_CALLBACK_FAILS;
     reply(&mut observed, 1).causes.push(ToldCause {
@@ -390,7 +390,7 @@ fn an_operator_that_lags_behind() {
 }
 
 #[test]
-fn a_node_that_ends_again_and_again() {
+fn crash_looping_node() {
     let mut observed = healthy();
     observed.nodes[2].reply = None;
     observed.nodes[2].present = false;
@@ -399,7 +399,7 @@ fn a_node_that_ends_again_and_again() {
 }
 
 #[test]
-fn a_node_being_started_again_is_progress() {
+fn restarting_node_is_progressing() {
     let mut observed = healthy();
     observed.nodes[2].reply = None;
     observed.nodes[2].present = false;
@@ -407,7 +407,7 @@ fn a_node_being_started_again_is_progress() {
 }
 
 #[test]
-fn nothing_known_is_unknown() {
+fn verdict_is_unknown_without_information() {
     let mut observed = healthy();
     observed.nodes.clear();
     assert_eq!(verdict(&observed).0, Verdict::Unknown);

@@ -1,4 +1,4 @@
-//! Against a stand-in for the API server on loopback: what is asked, and what is made of the answers.
+//! Tests the requests and their handling against a mock API server on loopback.
 
 use super::*;
 use crate::status::{StatusDocument, Verdict};
@@ -120,7 +120,7 @@ async fn target(namespace: &str) -> (KubernetesTarget, Requests) {
 }
 
 #[tokio::test]
-async fn nodes_are_asked_through_the_api_server() {
+async fn nodes_are_queried_through_api_server() {
     let (target, _) = target("eu").await;
     assert_eq!(target.clusters().await.unwrap(), ["chat"]);
     let observed = target.observe("chat").await.unwrap();
@@ -173,7 +173,7 @@ async fn a_dry_run_shows_what_would_be_sent_and_sends_nothing() {
 }
 
 #[tokio::test]
-async fn a_split_is_a_new_object() {
+async fn split_creates_a_repartition() {
     let (target, requests) = target("eu").await;
     let observed = target.observe("chat").await.unwrap();
     assert_eq!(target.new_database(&observed), None);
@@ -218,7 +218,7 @@ async fn change_sends_only_the_changed_field() {
 }
 
 #[tokio::test]
-async fn an_unknown_namespace_gets_the_known_ones_and_an_unknown_cluster_changes_nothing() {
+async fn unknown_namespace_or_cluster_is_refused() {
     let (wrong, _) = target("us").await;
     let failure = wrong.check_namespace().await.unwrap_err();
     assert_eq!(failure.exit_code(), Exit::Usage);

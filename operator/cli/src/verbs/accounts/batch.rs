@@ -1,4 +1,4 @@
-//! Lines of the input, in batches that a node takes in one call.
+//! Splits the input into batches that fit one admin API call.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -6,14 +6,14 @@ use tim_client::wire::StoredPassword;
 use tim_config::text::{UTF8_BOM, WideEncoding};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
-/// Lines of one batch: each is a transaction at the node, and a call has 15 seconds there.
+/// Maximum lines per batch. Each is one transaction on the node, which limits a call to 15 seconds.
 const LINES_MAX: usize = 500;
-/// Bytes of one batch: less than `admin.body_bytes_max` is by default.
+/// Maximum bytes per batch; below the default of `admin.body_bytes_max`.
 const BYTES_MAX: usize = 96 << 10;
-/// Longest line in bytes.
+/// Maximum length of a line.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// As the API for administrators reads it, so that what is wrong is told with the number of the line.
+/// Mirrors the admin API's format, so that errors can be reported locally with their line number.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Line {
@@ -26,24 +26,22 @@ struct Line {
     _profile: Option<Map<String, Value>>,
 }
 
-/// Some lines.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
-    /// Lines that were read for it, empty ones not counted.
+    /// The number of non-empty lines read.
     pub(super) lines: u64,
-    /// What is to be sent.
+    /// The request body.
     pub(super) body: Vec<u8>,
-    /// The number in the input of each line of the body.
+    /// The input line number of each line of the body.
     pub(super) numbers: Vec<u64>,
-    /// Lines that are not sent, and why.
+    /// The lines that failed local validation, with the reasons.
     pub(super) refused: Vec<(u64, String)>,
 }
 
-/// Reads batches.
 pub(super) struct Batches {
     input: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     number: u64,
-    /// A line that found no room in the batch before.
+    /// A line that did not fit into the previous batch.
     left: Option<Vec<u8>>,
 }
 
@@ -61,12 +59,12 @@ impl Batches {
         Ok(WideEncoding::detect(self.input.fill_buf().await?))
     }
 
-    /// Lines that were read so far.
+    /// Returns the number of lines read so far.
     pub(super) fn read(&self) -> u64 {
         self.number
     }
 
-    /// The next batch; nothing at the end.
+    /// Returns the next batch, or `None` at the end of the input.
     ///
     /// # Errors
     /// The input cannot be read.
@@ -102,7 +100,7 @@ impl Batches {
         Ok((batch.lines > 0).then_some(batch))
     }
 
-    /// One line, of which no more is kept than tells that it is too long.
+    /// Reads one line. An overlong line is truncated to just above the limit.
     async fn line(&mut self) -> std::io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         let most = LINE_BYTES_MAX as u64 + 1;
@@ -132,7 +130,7 @@ impl Batches {
     }
 }
 
-/// What is wrong with a line, as far as it tells that itself.
+/// Validates a line, as far as that is possible without the node.
 fn check(line: &[u8]) -> Result<(), String> {
     if line.len() > LINE_BYTES_MAX {
         return Err(format!("longer than {LINE_BYTES_MAX} bytes"));
@@ -146,7 +144,7 @@ fn check(line: &[u8]) -> Result<(), String> {
         );
     }
     let line: Line = serde_json::from_slice(line).map_err(|error| {
-        // The place in the line; of the line itself there is only one.
+        // serde's line number is always 1, so keep only the column.
         error.to_string().replace(" at line 1 column", " at column")
     })?;
     let given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
@@ -171,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_wrong_line_is_named_and_the_others_go_on() {
+    async fn invalid_lines_are_reported_and_others_are_sent() {
         let good = r#"{"name": "bob", "passwordHash": "-8617911111022407800"}"#;
         let long = format!(r#"{{"name": "{}"}}"#, "x".repeat(3 * LINE_BYTES_MAX));
         let lines = [

@@ -1,4 +1,4 @@
-//! The call that imports accounts.
+//! Client for the admin API's account import.
 
 use crate::failure::{Failure, Outcome, chain};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -15,17 +15,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Where accounts are imported.
 const PATH: &str = "/api/v1/accounts/import";
-/// How long one call may take: longer than a node gives it.
+/// Timeout of one call; longer than the node's own.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
-/// How often a call is made that fails for a reason that may pass, and how long after the one before.
+/// Attempts at a call that fails with a transient error.
 const ATTEMPTS: u32 = 4;
 const PAUSE: Duration = Duration::from_secs(1);
-/// Largest answer in bytes: every line of a batch refused.
+/// Maximum response size; enough for a batch in which every line is rejected.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// What became of a batch.
+/// The result of a batch.
 #[derive(Debug, Deserialize)]
 pub(super) struct Imported {
     pub(super) created: u64,
@@ -33,14 +32,14 @@ pub(super) struct Imported {
     pub(super) refused: Vec<Refused>,
 }
 
-/// A line that was not taken, by its number in the batch.
+/// A rejected line, by its number in the batch.
 #[derive(Debug, Deserialize)]
 pub(super) struct Refused {
     pub(super) line: u64,
     pub(super) reason: String,
 }
 
-/// What a node says when it takes nothing.
+/// The node's error response for a whole batch.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Problem {
@@ -49,32 +48,34 @@ struct Problem {
     remedy: String,
 }
 
-/// Whom to trust where the address needs TLS.
+/// The CAs to trust for an https URL.
 pub(super) enum Trust {
-    /// The authorities that this system trusts.
+    /// The system's CAs.
     System,
-    /// Those of a file.
+    /// The CAs in a file.
     Authorities(PathBuf),
-    /// Who was found in the files of a local cluster.
+    /// A configuration built from a local cluster's files.
     Found(Arc<rustls::ClientConfig>),
 }
 
-/// A node's listener for administrators.
+/// A node's admin API.
 pub(super) struct Endpoint {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     uri: Uri,
     authorization: String,
 }
 
-/// Why a call has no result, and whether the same may have one a moment later.
+/// Why a call failed, and whether a retry may succeed.
 struct Failed {
     reason: String,
     passes: bool,
 }
 
 impl Endpoint {
+    /// Creates a client.
+    ///
     /// # Errors
-    /// An address, a token or a certificate authority that is none.
+    /// The URL, the token or the CA file is invalid.
     pub(super) fn new(url: &str, token: &str, trust: Trust) -> Outcome<Self> {
         let wrong = |what: &str| {
             Failure::usage(format!("--url: {what}"))
@@ -100,10 +101,10 @@ impl Endpoint {
         })
     }
 
-    /// Hands a batch in, again after what may pass: accounts that are there stay as they are.
+    /// Sends a batch, retrying transient errors. That is safe, because existing accounts are not changed.
     ///
     /// # Errors
-    /// The last reason.
+    /// The reason for the last failure.
     pub(super) async fn import(&self, body: &[u8]) -> Result<Imported, String> {
         let mut attempt = 1;
         loop {

@@ -29,7 +29,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// The JSON merge patch of the object.
+    /// Returns the JSON merge patch for the object.
     pub(super) fn patch(self) -> Value {
         let spec = match self {
             Self::Approve => json!({"cutover": {"approved": true}}),
@@ -44,7 +44,7 @@ impl Change {
         json!({"spec": spec})
     }
 
-    /// What to print once the patch is stored.
+    /// Returns the message to print once the patch is stored.
     pub(super) fn accepted(self) -> String {
         match self {
             Self::Approve => "cutover approved".into(),
@@ -58,7 +58,7 @@ impl Change {
         }
     }
 
-    /// What the user must confirm; `None` if the change needs no confirmation.
+    /// Returns the consequence that the user must confirm, or `None` if the change needs no confirmation.
     pub(super) fn consequence(self, object: &TimRepartition) -> Option<String> {
         let range = object.status.as_ref().and_then(|status| status.ranges.first());
         let (source, target) = range.map_or(("the source", "the target"), |range| {
@@ -184,7 +184,7 @@ impl Subject<'_> {
             .command(&format!("repartition {action} {cluster} {name}"))
     }
 
-    /// The repartition that reverses a completed one.
+    /// Returns advice on how to reverse a completed repartition.
     fn move_back(&self) -> String {
         let spec = &self.object.spec;
         let cluster = &spec.cluster_ref.name;

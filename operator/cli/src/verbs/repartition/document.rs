@@ -1,4 +1,4 @@
-//! A repartition as a document for programs. Fields are only added within a version of the schema.
+//! The machine-readable repartition document. Within a schema version, fields are only added.
 
 use super::change::{is_past_cutover, is_window_open};
 use super::phase;

@@ -1,4 +1,4 @@
-//! A repartition as text for people.
+//! Renders a repartition as text.
 
 use super::document::{CopyProgress, NextStep, RepartitionDocument};
 use crate::quantity::{count, long_duration};
@@ -100,7 +100,7 @@ fn bar(percent: i32) -> String {
     format!("[{:-<BAR_WIDTH$}]", "#".repeat(filled))
 }
 
-/// The most useful figures come first, because a narrow terminal cuts the line.
+/// Formats the progress. The most useful values come first, because a narrow terminal cuts the line.
 fn figures(progress: &CopyProgress) -> String {
     let mut parts = vec![format!("{} %", progress.percent)];
     parts.extend(progress.eta_seconds.map(eta));

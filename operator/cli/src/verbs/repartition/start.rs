@@ -92,7 +92,7 @@ impl Context<'_> {
             lines.iter().for_each(|line| self.terminal.result(line));
             return Ok(Exit::Done);
         }
-        // The manifest alone is the result, so that it can go into a file or to kubectl.
+        // Only the manifest goes to standard output, so that it can be piped to a file or to kubectl.
         lines.iter().for_each(|line| self.terminal.message(line));
         let object = self.target.manifest(cluster, request, options).await?;
         let mut manifest = serde_json::to_value(object).map_err(|error| Failure::unexpected(&error))?;

@@ -31,7 +31,7 @@ pub(super) enum Goal {
 }
 
 impl Goal {
-    /// The exit code if the wait is over.
+    /// Returns the exit code if the wait is over.
     ///
     /// # Errors
     /// The request came too late, so the goal will never be reached.

@@ -1,4 +1,4 @@
-//! What a started cluster prints: where clients connect, where data and logs are, and what to try next.
+//! The summary of a started cluster: client URLs, data and log paths, and suggested commands.
 
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
@@ -6,20 +6,20 @@ use kube::ResourceExt as _;
 use tim_local::databases::{Location, Place};
 use tim_local::view::{ClusterView, NodeView};
 
-/// What the block needs besides the cluster.
+/// The summary's inputs besides the cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Context {
-    /// What people type to run `tim`.
+    /// The command with which the user runs `tim`.
     pub(super) command: &'static str,
-    /// The cluster's folder, as people write it.
+    /// The cluster's directory, formatted for display.
     pub(super) folder: String,
-    /// The file that is watched.
+    /// The watched manifest.
     pub(super) file: String,
     /// Whether the cluster runs in the background.
     pub(super) detached: bool,
 }
 
-/// The lines, none wider than the limit.
+/// Renders the summary within the width limit.
 pub(super) fn lines(seen: &ClusterView, context: &Context) -> Vec<String> {
     let mut lines = vec![String::new()];
     lines.extend(nodes(&seen.nodes));
@@ -38,7 +38,7 @@ pub(super) fn lines(seen: &ClusterView, context: &Context) -> Vec<String> {
     lines
 }
 
-/// The lines for several clusters, of which this command has `started` some.
+/// Renders the summary of several clusters, of which this command has `started` some.
 pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context) -> Vec<String> {
     let command = context.command;
     let all: Vec<NodeView> = seen.iter().flat_map(|cluster| cluster.nodes.clone()).collect();
@@ -135,7 +135,7 @@ fn nodes(nodes: &[NodeView]) -> Vec<String> {
     lines
 }
 
-/// One line per port that somebody else has; the last one, which says what to do about it, goes with the first.
+/// Returns one line per port that was in use. The last note, which is the remedy, joins the first line.
 fn port_notes(node: &NodeView) -> Vec<String> {
     let mut notes = node
         .record
@@ -177,7 +177,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     lines
 }
 
-/// Databases that a Secret places: kept from an earlier start it is easily forgotten.
+/// Lists the databases whose DSN comes from a Secret, which is easy to overlook if an earlier start stored it.
 fn by_secret(seen: &ClusterView) -> Vec<String> {
     let elsewhere = seen
         .places
@@ -268,7 +268,7 @@ fn suggestions(tries: Vec<(String, String)>) -> Vec<String> {
     lines
 }
 
-/// The chat page of the first node, for a browser.
+/// Returns the suggestion to open the first node's chat page.
 fn chat_page(seen: &ClusterView) -> Option<(String, String)> {
     let record = seen.nodes.iter().find_map(|node| node.record.as_ref())?;
     let scheme = if record.client_tls { "https" } else { "http" };
@@ -278,7 +278,7 @@ fn chat_page(seen: &ClusterView) -> Option<(String, String)> {
     Some((format!("open {scheme}://{authority}/chat"), why))
 }
 
-/// The middle of the first range.
+/// Returns the middle slot of the first range.
 fn slot_to_split(seen: &ClusterView) -> Option<u32> {
     let maps = seen
         .nodes

@@ -1,4 +1,4 @@
-//! `tim up --detach`: the same command once more without a terminal, followed until the cluster is ready.
+//! `tim up --detach`: reruns the command in the background, and follows its output until the cluster is ready.
 
 use super::Start;
 use super::narrator::READY;
@@ -13,7 +13,7 @@ use tim_catalogue::command_line;
 use tim_local::file::{create_folder, remove_file};
 use tim_local::process::start_detached;
 
-/// How long the start may take without `--timeout`.
+/// Time limit for the start without `--timeout`.
 pub(super) const START_MAX: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -57,10 +57,10 @@ pub(super) struct Background {
 impl Background {
     /// With `fresh`, the supervisor deletes the data without asking.
     pub(super) fn start(start: &Start<'_>, global: &Global, fresh: bool) -> Outcome<Self> {
-        // Beside the cluster's folder, which --fresh removes.
+        // Outside the cluster's directory, which --fresh removes.
         let log = start.directory.root().join(format!("{}.up.log", start.cluster));
         create_folder(start.directory.root()).map_err(|error| Failure::unexpected(&error))?;
-        // Each start tells its own story; nobody else runs this cluster.
+        // Start with an empty log. No other supervisor is writing to it.
         remove_file(&log).map_err(|error| Failure::unexpected(&error))?;
         let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
         let child = start_detached(&own, &arguments(start, global, fresh), &log);

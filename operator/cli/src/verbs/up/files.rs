@@ -1,4 +1,4 @@
-//! Which files `tim up` applies.
+//! Selects the manifests that `tim up` applies.
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -12,17 +12,18 @@ use tim_local::documents::ANNOTATION_SOURCE;
 use tim_local::file::{Readers, write_atomically};
 use tim_local::objects::ObjectStore;
 
-/// The file that a clone of the project has.
+/// The example in a clone of the repository.
 const EXAMPLE: &str = "examples/chat.yaml";
-/// The file that is written where there is none.
+/// The manifest that is created if there is none.
 const OWN: &str = "chat.yaml";
-/// What is in it.
+/// The content of that manifest.
 const OWN_CONTENT: &str = include_str!("../../../../../examples/chat.yaml");
 
-/// The named files, else those of last time, else the example, else one that is written for the user to edit.
+/// Returns the named files, or else the previously applied ones, or else the example, or else a new manifest for the
+/// user to edit.
 ///
 /// # Errors
-/// A named file does not exist, or the example cannot be written.
+/// A named file does not exist, or the new manifest cannot be written.
 pub(in crate::verbs) fn choose(
     terminal: &Terminal,
     directory: &LocalDirectory,
@@ -57,7 +58,8 @@ pub(in crate::verbs) fn choose(
     Ok(vec![own])
 }
 
-/// The files from which all clusters of the directory were applied last, if they are the same and still there.
+/// Returns the files from which the directory's clusters were last applied, if all used the same ones and they still
+/// exist.
 fn of_last_time(directory: &LocalDirectory) -> Option<Vec<PathBuf>> {
     let clusters = ObjectStore::new(directory.objects()).list::<TimCluster>().ok()?;
     let mut sources = clusters
@@ -77,7 +79,7 @@ mod tests {
     use crate::terminal::{ColourChoice, Surroundings};
 
     #[test]
-    fn a_named_file_that_is_missing_is_never_replaced_by_another() {
+    fn missing_named_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         let terminal = Terminal::new(Surroundings::default(), ColourChoice::Never);
         let directory = LocalDirectory::of(folder.path());
@@ -92,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_last_time_is_taken_again() {
+    fn previous_manifest_is_reused() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path());
         let file = folder.path().join("my.yaml");
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_that_is_written_is_a_good_one() {
+    fn generated_manifest_is_valid() {
         let documents = tim_crds::document::read(OWN, OWN_CONTENT).unwrap();
         assert_eq!(documents.objects.len(), 1);
     }

@@ -1,4 +1,4 @@
-//! Tells a start step by step, and afterwards only what a person would want to know.
+//! Prints the supervisor's events: startup progress, and later the changes that matter to the user.
 
 use crate::exit::Exit;
 use crate::quantity::short_duration;
@@ -17,26 +17,23 @@ use tim_local::documents::AppliedSource;
 use tim_local::event::{Event, Step};
 use tim_local::objects::ObjectStore;
 
-/// How the line begins that ends a start.
+/// Prefix of the line that completes a start.
 pub(super) const READY: &str = "Ready in";
-/// How often the spinner turns.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tells.
 pub(super) struct Narrator {
     terminal: Terminal,
     began: Instant,
     waiting: ProgressBar,
     last_wait: String,
-    /// The day of the data of an earlier start, until they have been told of.
+    /// The date of an earlier run's data, until it has been reported.
     kept: Option<String>,
-    /// Whether nodes of an earlier supervisor went on: what they counted at their start says little about now.
+    /// Whether running nodes were adopted. Their message counts date from their own start, and so are stale.
     adopted: bool,
     exit: Exit,
 }
 
 impl Narrator {
-    /// `began` is when the start began.
     pub(super) fn new(terminal: Terminal, began: Instant) -> Self {
         let target = if terminal.can_redraw() {
             ProgressDrawTarget::stderr()
@@ -63,17 +60,16 @@ impl Narrator {
         }
     }
 
-    /// How the command ends.
     pub(super) fn exit(&self) -> Exit {
         self.exit
     }
 
-    /// Begins to count anew: the time a question waited for its answer is not the start's.
+    /// Restarts the startup timer, to exclude the time spent at a prompt.
     pub(super) fn begin(&mut self) {
         self.began = Instant::now();
     }
 
-    /// The first line.
+    /// Prints the first line.
     pub(super) fn headline(&self, files: &[PathBuf], clusters: &[String]) {
         let files: Vec<String> = files.iter().map(|file| shown_path(file)).collect();
         self.terminal.message(format!(
@@ -84,7 +80,7 @@ impl Narrator {
         self.terminal.message("");
     }
 
-    /// Looks for data of an earlier start; they are told of once it is known how much they are.
+    /// Detects data from an earlier run. It is reported once its message count is known.
     pub(super) fn kept_data(&mut self, folder: &ClusterDirectory) {
         let newest = std::fs::read_dir(folder.data())
             .into_iter()
@@ -105,7 +101,7 @@ impl Narrator {
         }
     }
 
-    /// Says what applying the files came to.
+    /// Prints the result of applying the manifests.
     pub(super) fn applied(
         &mut self,
         applied: &AppliedSource,
@@ -124,7 +120,7 @@ impl Narrator {
             plural(usize::try_from(cluster.spec.replicas).unwrap_or(0), "node"),
             plural(ranges, "partition"),
         ];
-        // A DSN that says nothing usable is told as a problem of its own.
+        // An unusable DSN is reported separately, as a problem.
         for kind in places.iter().filter_map(Place::known_kind) {
             if !parts.iter().any(|part| part == kind) {
                 parts.push(kind.to_owned());
@@ -184,12 +180,12 @@ impl Narrator {
         }
     }
 
-    /// A line above the spinner.
+    /// Prints a line above the spinner.
     fn above(&self, line: &str) {
         self.waiting.suspend(|| self.terminal.message(line));
     }
 
-    /// Tells an event.
+    /// Prints an event.
     pub(super) fn tell(&mut self, event: Event) {
         match event {
             Event::Done { step, detail, schema } => {
@@ -207,7 +203,7 @@ impl Narrator {
                 self.note(&format!("adopted running nodes: {}", nodes.join(", ")));
             }
             Event::Problem(report) => {
-                // What is wrong may be wrong with them, and starting over may be what helps.
+                // The existing data may be the cause, in which case `--fresh` helps.
                 self.tell_of_kept_data(None);
                 self.event(&Event::Problem(report));
             }
@@ -223,7 +219,7 @@ impl Narrator {
         }
     }
 
-    /// A wait is drawn over on a terminal, and a line of its own elsewhere.
+    /// Shows a wait in the spinner on a terminal, and otherwise on its own line.
     fn wait(&mut self, step: Step, detail: &str) {
         let text = format!("{}: {detail}", waiting_title(step));
         if self.terminal.can_redraw() {
@@ -279,7 +275,7 @@ fn waiting_title(step: Step) -> &'static str {
     }
 }
 
-/// The event in words; nothing for what nobody needs to know.
+/// Formats an event, or returns `None` if it is not shown.
 fn event_text(event: &Event) -> Option<String> {
     Some(match event {
         Event::Problem(report) => report.to_string(),
@@ -387,7 +383,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recovery_says_how_long_users_noticed_it() {
+    fn recovery_line_shows_outage_duration() {
         let event = Event::Recovered {
             node: "chat-1".into(),
             how: "signal 9".into(),
@@ -403,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn the_schema_and_what_was_kept_are_told_as_far_as_they_are_known() {
+    fn schema_and_kept_data_are_shown_if_known() {
         assert_eq!(title(Step::Databases, Some(7)), "databases migrated (schema 7)");
         assert_eq!(title(Step::Databases, None), "databases migrated");
         assert_eq!(
@@ -417,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_says_who_and_what_and_what_was_taken_back() {
+    fn change_line_shows_source_fields_and_reverts() {
         let change = FieldChange {
             path: "replicas".into(),
             before: Some("5".into()),

@@ -87,7 +87,7 @@ fn stopped(clusters: Vec<(Start<'_>, Loaded)>) -> Outcome<Vec<(Start<'_>, Loaded
     Ok(stopped)
 }
 
-/// Does what must happen in order, or for all clusters, before any supervisor starts.
+/// Runs the steps that must happen in order, or for all clusters, before any supervisor starts.
 async fn prepare(clusters: &[(Start<'_>, Loaded)]) -> Outcome<()> {
     for (start, _) in clusters {
         start.confirm_fresh()?;
@@ -162,7 +162,7 @@ impl Group<'_> {
                 _ => {}
             }
             tokio::select! {
-                // A supervisor stops cleanly on the first signal and immediately on the second.
+                // A supervisor stops gracefully on the first signal and immediately on the second.
                 Ok(()) = stopping.changed() => {
                     is_starting = false;
                     self.terminate();

@@ -1,4 +1,4 @@
-//! Clusters under load, in plain text and over TLS: split, measured, chatted with.
+//! Splits, benchmarks and chats under load, in plain text and over TLS.
 
 use super::place;
 use crate::common::{Place, await_that, schema, secret_of_a_certificate};
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 #[test]
 #[ignore = "slow"]
-fn full_a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_lost() {
+fn full_split_under_load_loses_nothing() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -61,7 +61,7 @@ fn full_a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_l
     the_split_outlives_a_new_start(&place);
 }
 
-/// The document of a run of the load tool that found nothing wrong.
+/// Runs a benchmark that must pass, and returns its report.
 fn measured(place: &Place, arguments: &[&str]) -> Value {
     let arguments: Vec<&str> = ["bench"]
         .iter()
@@ -80,7 +80,7 @@ fn measured(place: &Place, arguments: &[&str]) -> Value {
 
 #[test]
 #[ignore = "starts processes"]
-fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
+fn tls_sessions_are_measured_and_fail_over() {
     let place = place();
     let passwords = "      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n";
     let file = std::fs::read_to_string(place.file()).unwrap();
@@ -117,7 +117,7 @@ fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
+fn tls_chat_trusts_cluster_ca_or_given_ca() {
     let place = place();
     place.declare_listeners([("client", "tls: true")]);
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
@@ -127,7 +127,7 @@ fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
     let url = String::from_utf8(urls.stdout).unwrap().trim().to_owned();
     assert!(url.starts_with("wss://"), "{url}");
     let elsewhere = ["chat", "--as", "carol", "bob", "--url", &url];
-    // Neither do those vouch for it whom this machine trusts, if it trusts anybody.
+    // The system's CAs, if there are any, do not trust it either.
     let untrusted = place.run(&elsewhere);
     let said = String::from_utf8_lossy(&untrusted.stderr).into_owned();
     assert!(!untrusted.status.success(), "{said}");
@@ -159,7 +159,7 @@ fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
 
 #[test]
 #[ignore = "starts processes"]
-fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() {
+fn manifest_certificate_is_served_and_trusted_locally() {
     let place = place();
     place.declare_listeners([("client", "tls: true, certificateSecretRef: {name: chat-tls}")]);
     let file = std::fs::read_to_string(place.file()).unwrap();
@@ -169,14 +169,14 @@ fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() 
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     let mut bob = place.start(&["chat", "--as", "bob", "alice"]);
 
-    // The file is being watched.
+    // The supervisor watches the manifest.
     let (secret, renewed) = secret_of_a_certificate();
     std::fs::write(place.file(), format!("{file}{secret}")).unwrap();
     let shown = place.folder.path().join(".tim/chat/certificates/client/tls.crt");
     await_that("the renewed certificate", || {
         std::fs::read_to_string(&shown).is_ok_and(|text| text == renewed)
     });
-    // The node looks at it a moment later.
+    // The node reloads the certificate with a delay.
     await_that("shown to newcomers", || {
         place.exit_code(&["chat", "--as", "alice", "bob"]) == 0
     });
@@ -191,7 +191,7 @@ fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() 
 
 #[test]
 #[ignore = "starts processes"]
-fn rooms_that_are_gone_are_made_anew() {
+fn bench_recreates_missing_rooms() {
     let place = place();
     let rooms = ["rooms", "--members", "3", "--rate", "10", "--duration", "1s"];
     for begin in [

@@ -1,4 +1,4 @@
-//! Who talks from a terminal: with accounts of one's own, and with those that were made elsewhere.
+//! `tim chat` with generated accounts, and with accounts that were registered elsewhere.
 
 use super::place;
 use crate::common::{PATIENCE, Place, Running, await_that};
@@ -10,7 +10,7 @@ use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Options, Server};
 
-/// What she chose on the chat page.
+/// The password that Carol chose on the chat page.
 const CAROLS_PASSWORD: &str = "correct horse";
 
 pub(super) fn one_node(place: &Place) -> String {
@@ -20,7 +20,7 @@ pub(super) fn one_node(place: &Place) -> String {
     String::from_utf8(urls.stdout).unwrap().trim().to_owned()
 }
 
-/// As the chat page does it.
+/// Registers Carol as the chat page would.
 fn register_carol(url: &str) {
     let server: Server = url.parse().unwrap();
     let credentials = Credentials::password("carol", CAROLS_PASSWORD, "");
@@ -35,7 +35,7 @@ fn said(output: &Output) -> String {
 
 #[test]
 #[ignore = "starts processes"]
-fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_password() {
+fn account_from_chat_page_receives_messages_and_logs_in_with_password() {
     let place = place();
     let url = one_node(&place);
     let mut alice = place.start(&["chat", "--as", "alice", "carol"]);
@@ -70,13 +70,13 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
     carol.type_line("\u{1b}[2Jyes\u{7}");
     let heard = alice.await_output("yes");
     assert!(!heard.contains('\u{1b}') && !heard.contains('\u{7}'), "{heard:?}");
-    // One of them has accepted what the other asked for.
+    // One of them has accepted the other's friend request.
     for chat in [&alice, &carol] {
         assert!(!chat.output().contains("other device"), "{}", chat.output());
         await_that("told of the friendship", || chat.errors().contains("are friends"));
     }
     assert_eq!(carol.finish().code(), Some(0));
-    // The password first, then what there is to say.
+    // The first input line is the password, and the rest are messages.
     let mut again = place.start(&[&as_carol[..], &["--password-file", "-"]].concat());
     again.type_line(CAROLS_PASSWORD);
     again.type_line("from a script");
@@ -165,7 +165,7 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
     let (mut reader, seen) = (ours.try_clone().unwrap(), Arc::clone(&shown));
     std::thread::spawn(move || {
         let mut bytes = [0; 4096];
-        // A terminal ends with an error when nobody holds its other side any more.
+        // Reading a pty fails once its other end is closed.
         while let Ok(length) = reader.read(&mut bytes) {
             let text = String::from_utf8_lossy(&bytes[..length]).into_owned();
             seen.lock().unwrap().push_str(&text);
@@ -183,7 +183,7 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
 
 #[test]
 #[ignore = "starts processes"]
-fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
+fn local_accounts_resolve_with_secret_id_scheme() {
     let place = place();
     let file = std::fs::read_to_string(place.file()).unwrap();
     let salt = "      accounts: {salt: another}\n";
@@ -202,7 +202,7 @@ fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
 
 #[test]
 #[ignore = "starts processes"]
-fn each_conversation_has_its_own_last_message_to_take_back() {
+fn revoke_targets_last_message_of_current_conversation() {
     let place = place();
     one_node(&place);
     let mut alice = place.start(&["chat", "--as", "alice", "bob"]);

@@ -53,7 +53,7 @@ fn await_map(place: &Place, expected: &str) {
     });
 }
 
-/// One account that writes to several peers, and remembers what it wrote.
+/// One account that writes to several peers, and records what it wrote.
 struct Chat {
     runtime: tokio::runtime::Runtime,
     client: Client,

@@ -1,4 +1,4 @@
-//! Nodes and supervisors that are killed or stopped.
+//! Nodes and supervisors that are killed or frozen.
 
 use super::{bob_lines, pids, place};
 use crate::common::{Place, Running, await_that, is_alive, kill, supervisor};
@@ -7,7 +7,7 @@ use std::net::{TcpListener, UdpSocket};
 
 #[test]
 #[ignore = "starts processes"]
-fn a_killed_node_is_started_again_and_its_users_chat_on() {
+fn killed_node_restarts_and_chat_continues() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -95,7 +95,7 @@ fn nodes_outlive_a_killed_supervisor_and_the_next_one_adopts_them() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_stopped_node_is_shown_as_silent_and_then_replaced() {
+fn frozen_node_is_shown_as_silent_and_replaced() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -109,7 +109,7 @@ fn a_stopped_node_is_shown_as_silent_and_then_replaced() {
     let supervisor = supervisor(place.folder.path()).unwrap();
     kill("-STOP", supervisor);
     kill("-STOP", pid);
-    // In its first seconds a node that does not answer counts as one that starts.
+    // For its first seconds, an unresponsive node counts as starting.
     let seen = place.await_status("told as silent", |status| {
         status["nodes"][2]["state"] == "silent" && status["verdict"] == "DEGRADED"
     });
@@ -176,7 +176,7 @@ fn declared_ports_are_required_and_a_hung_node_waits_for_its_assigned_ones() {
     assert_eq!(up.await_end().code(), Some(0));
 }
 
-/// The number of what a line counts.
+/// Parses the number that precedes `noun` in a line.
 fn number_before(line: &str, noun: &str) -> u64 {
     let before = line.split(&format!(" {noun}")).next().unwrap();
     before.split_whitespace().next_back().unwrap().parse().unwrap()
@@ -184,7 +184,7 @@ fn number_before(line: &str, noun: &str) -> u64 {
 
 #[test]
 #[ignore = "slow"]
-fn full_a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() {
+fn full_recovery_line_reports_losses_counted_by_bench() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -240,7 +240,7 @@ fn full_a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_coun
     assert_eq!(ended.code(), Some(0), "{measured:#}");
     let checks = &measured["figures"]["checks"];
     assert_eq!(checks["lost"], 0);
-    // What the line tells is what the load tool and this test have seen.
+    // The recovery line must match what the benchmark and this test observed.
     let line = line().unwrap();
     assert!(line.contains(&format!("{name} exited (signal 9)")), "{line}");
     assert_eq!(number_before(&line, "session"), sessions, "{line}");
@@ -252,15 +252,15 @@ fn full_a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_coun
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
-/// Whether messages of a load arrive. What is sent before makes its accounts and rooms.
+/// Returns whether the benchmark has finished its setup and is delivering messages.
 fn has_begun(load: &Running) -> bool {
     let told = load.errors();
     let mut rates = told.split("delivered ").skip(1);
     rates.any(|rate| !rate.starts_with("0/s"))
 }
 
-/// Kills nodes, named by their places, each when all are well again after the one before, while messages are sent as fast as
-/// they are answered. Where a load ends before that is done another follows, so that no machine is too slow for it.
+/// Kills the nodes at the indices `victims` under closed-loop load, waiting for recovery after each. The benchmark is
+/// restarted if it ends first, so that the test also works on slow machines.
 fn nodes_are_killed_under(place: &Place, victims: &[usize], load: &[&str]) {
     let arguments = [&["bench"][..], load, &["--window", "8", "--output", "json"]].concat();
     let mut nodes = pids(&place.await_healthy(3));
@@ -288,7 +288,7 @@ fn nodes_are_killed_under(place: &Place, victims: &[usize], load: &[&str]) {
 
 #[test]
 #[ignore = "slow"]
-fn full_nodes_killed_under_full_load_lose_double_and_reorder_nothing_in_rooms_and_in_chats() {
+fn full_node_kills_under_load_keep_delivery_guarantees() {
     let place = place();
     let up = place.run(&["up", "chat.yaml", "--detach"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());

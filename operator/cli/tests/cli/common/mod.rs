@@ -1,4 +1,4 @@
-//! Runs the real `tim`, with the real `tim-node` beside it, in a folder of its own.
+//! Runs the real `tim` and `tim-node` binaries in a temporary directory.
 
 #![allow(dead_code, reason = "each test binary uses a part")]
 #![allow(
@@ -25,12 +25,13 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 /// Replaces the total time limit of a command that waits. [`Place::run`] ends it on lack of progress instead.
 const NO_TIMEOUT: &str = "--timeout=1h";
 
-/// A folder with a cluster's file in it.
+/// A temporary directory for a cluster and its manifest.
 pub(crate) struct Place {
     pub(crate) folder: tempfile::TempDir,
 }
 
-/// The program under test: the one in `TIM_TEST_PROGRAMS`, where `tim-node` lies beside it, else the one cargo has built.
+/// Returns the binary under test: the one in `TIM_TEST_PROGRAMS`, with `tim-node` beside it, or else the one that cargo
+/// has built.
 pub(crate) fn program() -> PathBuf {
     std::env::var_os("TIM_TEST_PROGRAMS").map_or_else(
         || PathBuf::from(env!("CARGO_BIN_EXE_tim")),
@@ -80,14 +81,13 @@ pub(crate) fn ensure_node_program() {
 }
 
 impl Place {
-    /// An empty folder.
     pub(crate) fn empty() -> Self {
         let folder = tempfile::tempdir().unwrap();
         wait::watch_logs(folder.path());
         Self { folder }
     }
 
-    /// With the project's example in it, as `chat.yaml`.
+    /// Creates a directory with the example manifest as `chat.yaml`.
     pub(crate) fn with_example() -> Self {
         let place = Self::empty();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/chat.yaml");
@@ -118,7 +118,7 @@ impl Place {
         ports
     }
 
-    /// `tim` in this folder, its output not a terminal.
+    /// Returns a `tim` command for this directory, without a terminal.
     pub(crate) fn tim(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(program());
         let has = |prefix: &str| arguments.iter().any(|argument| argument.starts_with(prefix));
@@ -127,7 +127,7 @@ impl Place {
             .args(arguments)
             .args((waits && !has("--timeout")).then_some(NO_TIMEOUT))
             .current_dir(self.folder.path())
-            // Whatever runs this test, `tim` was not started through cargo.
+            // Keep `tim` from behaving as if cargo had started it.
             .env_remove("CARGO")
             .env_remove("CARGO_MANIFEST_DIR")
             .env_remove("KUBECONFIG")
@@ -140,7 +140,7 @@ impl Place {
         command
     }
 
-    /// Runs to the end.
+    /// Runs `tim` to completion.
     pub(crate) fn run(&self, arguments: &[&str]) -> Output {
         let files = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
         let [stdout, stderr] = files.each_ref().map(|file| file.reopen().unwrap());
@@ -162,24 +162,24 @@ impl Place {
         }
     }
 
-    /// Runs to the end and gives the exit code.
+    /// Runs `tim` to completion, and returns its exit code.
     pub(crate) fn exit_code(&self, arguments: &[&str]) -> i32 {
         self.run(arguments).status.code().unwrap()
     }
 
-    /// Starts, with all output collected.
+    /// Starts `tim`, and collects its output.
     pub(crate) fn start(&self, arguments: &[&str]) -> Running {
         Running::start(self.tim(arguments))
     }
 
-    /// The status document.
+    /// Returns the status document.
     pub(crate) fn status(&self) -> serde_json::Value {
         let output = self.run(&["status", "--output", "json"]);
         serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&output.stderr)))
     }
 
-    /// Waits until the status is as wanted, and gives it.
+    /// Waits for a matching status, and returns it.
     pub(crate) fn await_status(
         &self,
         what: &str,
@@ -206,7 +206,7 @@ impl Place {
         })
     }
 
-    /// The ends of all logs, for a test that fails.
+    /// Returns the tails of all logs, for failure messages.
     pub(crate) fn logs(&self) -> String {
         log_files(self.folder.path())
             .map(|log| {
@@ -221,7 +221,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        // Whatever a failed test left running.
+        // Kill anything that a failed test left running.
         let root = self.folder.path().join(".tim");
         for pid in entries(&root).filter_map(|entry| holder(&entry.path())) {
             kill("-KILL", pid);
@@ -236,7 +236,7 @@ impl Drop for Place {
     }
 }
 
-/// The Secret of a certificate for a name that is not this machine's, by an authority that nobody here knows.
+/// Returns a Secret with a certificate for another host name, issued by an unknown CA.
 pub(crate) fn secret_of_a_certificate() -> (String, String) {
     use tim_plan::trust::{Authority, Holder};
     let now = jiff::Timestamp::now();
@@ -255,7 +255,7 @@ pub(crate) fn secret_of_a_certificate() -> (String, String) {
     (format!("---\n{secret}\n"), leaf.certificate)
 }
 
-/// The process that holds the cluster's lock, as far as the file says.
+/// Returns the process ID in the cluster's lock file.
 pub(crate) fn supervisor(folder: &Path) -> Option<u64> {
     holder(&folder.join(".tim/chat.lock"))
 }
@@ -293,7 +293,7 @@ pub(crate) fn is_alive(pid: u64) -> bool {
     })
 }
 
-/// The first line of the answer to a request without a body.
+/// Sends a request without a body, and returns the status line.
 pub(crate) fn http(url: &str, method: &str, path: &str) -> String {
     request(
         url,
@@ -316,7 +316,7 @@ fn request(url: &str, what: &str, headers: &str) -> String {
     line
 }
 
-/// Whether a WebSocket can be opened there.
+/// Returns whether a WebSocket upgrade succeeds.
 pub(crate) fn upgrades(url: &str, path: &str) -> bool {
     let key =
         "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
@@ -328,7 +328,7 @@ pub(crate) fn upgrades(url: &str, path: &str) -> bool {
     .contains(" 101 ")
 }
 
-/// Waits until that is so.
+/// Waits until `wanted` holds.
 pub(crate) fn await_that(what: &str, wanted: impl Fn() -> bool) {
     let mut wait = Wait::new();
     while !wanted() {
@@ -336,7 +336,7 @@ pub(crate) fn await_that(what: &str, wanted: impl Fn() -> bool) {
     }
 }
 
-/// A `tim` that runs.
+/// A running `tim` process.
 pub(crate) struct Running {
     pub(crate) child: Child,
     pub(crate) input: Option<ChildStdin>,
@@ -373,7 +373,7 @@ impl Running {
         self.errors.lock().unwrap().clone()
     }
 
-    /// Waits for a text in the output, and gives all of it.
+    /// Waits for a text in the output, and returns the whole output.
     pub(crate) fn await_output(&self, wanted: &str) -> String {
         let mut wait = Wait::new();
         loop {
@@ -397,7 +397,7 @@ impl Running {
         kill(signal, self.child.id().into());
     }
 
-    /// Ends its input and waits for its end.
+    /// Closes its input and waits for it to exit.
     pub(crate) fn finish(&mut self) -> ExitStatus {
         self.input = None;
         self.await_end()

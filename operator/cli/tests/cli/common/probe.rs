@@ -1,4 +1,5 @@
-//! Somebody who sends a message after the other, and what became of each: the other side of what a status says.
+//! A client that sends messages continuously and records each outcome, to check the status against what users
+//! experience.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -7,11 +8,11 @@ use std::time::Duration;
 use tim_client::wire::Encoding;
 use tim_client::{Address, Client, Credentials, Events, Options, ReconnectPolicy, Server, register};
 
-/// Between two messages.
+/// Interval between messages.
 const PACE: Duration = Duration::from_millis(100);
-/// The longest wait of a client before it connects again: its own patience is not the cluster's fault.
+/// Cap on the reconnect backoff, so that the client's own delay does not count against the cluster.
 const RECONNECT_MAX: Duration = Duration::from_millis(500);
-/// A message without an outcome for this long has failed, as its sender sees it.
+/// A message without an outcome for this long counts as failed.
 const SEND_MAX: Duration = Duration::from_secs(2);
 
 /// One message.
@@ -65,15 +66,15 @@ impl Probe {
         *self.quiet.blocking_lock() = quiet;
     }
 
-    /// Waits until so many more messages have failed.
+    /// Waits until `count` more messages have failed.
     pub(crate) fn await_failures(&self, count: usize) {
         let before = self.failures().len();
         super::await_that("failures of messages", || self.failures().len() >= before + count);
     }
 
-    /// Waits until a message that begins from now on is stored.
+    /// Waits until a message that is sent after this call is stored.
     pub(crate) fn await_success(&self) {
-        // The one under way may have begun before.
+        // Skip the message in flight, which may have been sent earlier.
         let before = self.attempts().len() + 1;
         super::await_that("messages are stored again", || {
             let attempts = self.attempts();

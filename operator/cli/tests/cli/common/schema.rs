@@ -1,15 +1,15 @@
-//! Checks a document against a JSON Schema, as far as the committed schemas use its words.
+//! A JSON Schema validator for the keywords that the committed schemas use.
 
 use serde_json::Value;
 
-/// What does not fit, with its place.
+/// Returns each violation with its path.
 pub(crate) fn violations(schema: &Value, document: &Value) -> Vec<String> {
     let mut found = Vec::new();
     check(schema, schema, document, "$", &mut found);
     found
 }
 
-/// The committed schema of that name.
+/// Reads the committed schema of that name.
 pub(crate) fn committed(name: &str) -> Value {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../docs/reference/schemas")

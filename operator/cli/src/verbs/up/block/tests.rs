@@ -95,7 +95,7 @@ fn context() -> Context {
 }
 
 #[test]
-fn the_block_says_where_and_what_next() {
+fn summary_shows_addresses_and_next_commands() {
     let text = lines(&view(), &context()).join("\n");
     for part in [
         "chat-1  41221  ws://127.0.0.1:43117/tim  http://127.0.0.1:43119",
@@ -134,7 +134,7 @@ fn no_line_is_wider_than_the_limit_however_long_the_names() {
 }
 
 #[test]
-fn a_cluster_on_one_file_is_not_told_to_scale_or_split() {
+fn single_file_cluster_gets_no_scale_or_split_hint() {
     let mut view = view();
     view.cluster.spec.databases.clear();
     view.nodes.truncate(1);
