@@ -1,13 +1,13 @@
-//! Pairs of people who chat all the time while something happens to the cluster, and the verdict: nothing lost, doubled or
-//! reordered.
+//! Generates continuous chat between pairs of users while the cluster is disturbed, and checks that no message is lost,
+//! duplicated or reordered.
 //!
 //! ```text
 //! Chat::start ─▶ (scale, split, kill, …) ─▶ Chat::until_all_chat ─▶ Chat::end ─▶ Tally, or every violation
 //! ```
 //!
-//! The client library is told to remember nothing, so that every delivery is seen: a message that comes again with the same
-//! number in the conversation is a redelivery, which is allowed while its confirmation was not durable; with another number
-//! it was stored twice, which is not.
+//! The client's deduplication is off, so that every delivery is seen. A repeat with the same `mid` is a redelivery,
+//! which is allowed if its confirmation was not durable. A repeat with another `mid` was stored twice, which is a
+//! violation.
 
 mod history;
 mod person;
@@ -27,23 +27,22 @@ use tokio::task::JoinHandle;
 
 pub use history::{Conversation, Direction, Outcome, Received, SentMessage, judge};
 
-/// Password of everybody; a canary as well.
+/// Every user's password. It is also a canary that must not appear in telemetry.
 pub const PASSWORD: &str = "canary-password-7f3a91";
-/// Between two checks for progress.
+/// Interval between progress checks.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// Between two attempts to register.
+/// Delay between registration attempts.
 const REGISTER_AGAIN: Duration = Duration::from_millis(500);
-/// Part of every account's name: a canary that no signal may hold.
+/// Part of every account name: a canary that must not appear in telemetry.
 pub const ACCOUNT_CANARY: &str = "canary-account-7f3a91";
-/// Part of every message: a canary that no signal may hold.
+/// Part of every message: a canary that must not appear in telemetry.
 pub const TEXT_CANARY: &str = "canary-text-7f3a91";
 
-/// How a chat goes.
+/// The parameters of a chat.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Number of pairs.
     pub pairs: usize,
-    /// How often each person writes.
+    /// Interval between one user's messages.
     pub interval: Duration,
     /// Makes account names unique in the cluster.
     pub name: String,
@@ -52,7 +51,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A chat of that name: four pairs, each person writes twice a second.
+    /// Returns the default: four pairs, in which each user writes twice a second.
     pub fn named(name: &str) -> Self {
         Self {
             pairs: 4,
@@ -63,24 +62,24 @@ impl Plan {
     }
 }
 
-/// What happened, when nothing was wrong.
+/// The statistics of a chat without violations.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Messages that were acknowledged.
     pub acknowledged: usize,
     /// Messages that the server refused, with its reasons.
     pub refused: Vec<String>,
-    /// Messages without an outcome: which, whose, and what the client says of them.
+    /// Messages without an outcome, each with its sender and the client's error.
     pub unknown: Vec<String>,
-    /// Deliveries of something that had been delivered before.
+    /// Repeated deliveries with the same `mid`.
     pub redelivered: usize,
-    /// Breaks of connections.
+    /// Lost connections.
     pub breaks: usize,
-    /// Longest time from a message to its acknowledgement.
+    /// Highest acknowledgement latency.
     pub slowest: Duration,
 }
 
-/// What one person remembers.
+/// One user's record of the chat.
 #[derive(Debug, Default)]
 struct Log {
     sent: Vec<SentMessage>,
@@ -90,7 +89,7 @@ struct Log {
     ended: Option<String>,
 }
 
-/// People who chat.
+/// A running chat.
 pub struct Chat {
     people: Vec<Person>,
     phase: watch::Sender<Phase>,
@@ -103,7 +102,7 @@ struct Person {
     task: JoinHandle<()>,
 }
 
-/// What people shall do.
+/// What the users are currently doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Chat,
@@ -112,11 +111,11 @@ enum Phase {
 }
 
 impl Chat {
-    /// Registers everybody, makes friends of each pair, and begins; `server_of` says where a person (0, 1, 2, …; 0 and 1 are
-    /// the first pair) connects.
+    /// Registers all users, makes each pair friends, and starts chatting. `server_of` returns the server for a user's
+    /// index; 0 and 1 are the first pair.
     ///
     /// # Errors
-    /// Somebody cannot be registered, log in, or become a friend.
+    /// A user cannot register, log in or become a friend.
     pub async fn start(plan: &Plan, server_of: impl Fn(usize) -> Server) -> anyhow::Result<Self> {
         let (phase, phases) = watch::channel(Phase::Chat);
         let (change, changed) = watch::channel(0);
@@ -164,7 +163,7 @@ impl Chat {
             .collect()
     }
 
-    /// Waits until everybody has had another so many messages acknowledged and received as many.
+    /// Waits until every user has had `further` more messages acknowledged, and has received as many.
     ///
     /// # Errors
     /// The chat stalls first.
@@ -190,13 +189,14 @@ impl Chat {
         .await
     }
 
-    /// Ends the chat when every message has an outcome and everything acknowledged has arrived, and judges it.
+    /// Stops sending, waits until every message has an outcome and every acknowledged one has arrived, and checks the
+    /// history.
     ///
     /// # Errors
-    /// Every violation, by person and message.
+    /// Every violation, by user and message.
     pub async fn end(mut self) -> anyhow::Result<Tally> {
         self.phase.send_replace(Phase::ListenOnly);
-        // What is missing after a stall is judged below, in full.
+        // After a stall, the check below reports everything that is missing.
         let complete = self.until("everything arrives", missing).await;
         self.phase.send_replace(Phase::Leave);
         for person in &mut self.people {
@@ -230,7 +230,7 @@ impl Chat {
         Ok(tally)
     }
 
-    /// Waits until `open` names nothing any more. A change in what it names is progress.
+    /// Waits until `open` returns nothing. A change in its result counts as progress.
     async fn until(&mut self, what: &str, open: impl Fn(&[Person]) -> Vec<String>) -> anyhow::Result<()> {
         let people = &self.people;
         let mut progress = Progress::start();
@@ -277,7 +277,7 @@ impl Tally {
 async fn enter(plan: &Plan, person: usize, server: Server) -> anyhow::Result<(Client, Events)> {
     let name = format!("{ACCOUNT_CANARY}-{}-{person}", plan.name);
     let credentials = Credentials::password(&name, PASSWORD, "");
-    // All come at once, and passwords are slow on purpose.
+    // All users register at once, and password hashing is deliberately slow.
     let patient = Server {
         answer_timeout: STALL_LIMIT,
         ..server.clone()
@@ -303,13 +303,13 @@ async fn enter(plan: &Plan, person: usize, server: Server) -> anyhow::Result<(Cl
         .with_context(|| format!("log in person {person} of {}", plan.name))
 }
 
-/// Makes an account. What passes is tried again, as clients do: a busy machine's database may not answer in time.
+/// Registers an account, retrying transient errors as clients do. A busy machine's database may time out.
 async fn register(server: &Server, credentials: &Credentials) -> Result<(), AccountError> {
     const DATABASE_FAILS: i32 = 5103;
     let deadline = tokio::time::Instant::now() + STALL_LIMIT;
     loop {
         match tim_client::register(server, credentials, Encoding::Thrift).await {
-            // It is there already, if an earlier answer was lost.
+            // The account already exists if an earlier response was lost.
             Ok(_) | Err(AccountError::Refused(Rejection { number: 4101, .. })) => return Ok(()),
             Err(AccountError::Refused(Rejection {
                 number: DATABASE_FAILS,
@@ -320,7 +320,7 @@ async fn register(server: &Server, credentials: &Credentials) -> Result<(), Acco
     }
 }
 
-/// What is not there yet, by person.
+/// Describes the outstanding messages of each user.
 fn missing(people: &[Person]) -> Vec<String> {
     let mut missing = Vec::new();
     for pair in people.chunks(2) {

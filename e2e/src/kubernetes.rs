@@ -1,5 +1,5 @@
-//! What the tests on a real Kubernetes need: a cluster, a namespace per test, waiting by watching, and readers of what
-//! the API server and the collector have written down.
+//! Support for the tests on a real Kubernetes: cluster access, a namespace per test, watch-based waits, and parsers for
+//! the audit log and the collector's output.
 //!
 //! ```text
 //! e2e/kubernetes/run ──▶ builds images, brings the test cluster up ──▶ the test binary, inside the cluster's network
@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 pub use sandbox::Sandbox;
 pub use surroundings::Surroundings;
 
-/// The folder of the repository.
+/// Returns the repository's root directory.
 pub fn repository_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()

@@ -1,4 +1,4 @@
-//! End-to-end tests: real processes, real databases, a real Kubernetes; and the generator of the reference pages.
+//! Support for the end-to-end tests, and the generator of the reference pages.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,34 +1,30 @@
-//! What was sent and what came, and what is wrong with it. Pure, so that the judge itself is tested.
+//! Checks a record of sent and received messages. Pure, so that the checker itself can be tested.
 
 use std::collections::BTreeMap;
 
-/// A message, by its number in the order of sending.
+/// A sent message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentMessage {
-    /// 0, 1, 2, … of its sender.
+    /// The sender's sequence number, from 0.
     pub number: u64,
-    /// What became of it.
     pub outcome: Outcome,
 }
 
-/// What became of a message, as its sender knows.
+/// A message's outcome, as its sender sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing yet.
     Waiting,
-    /// Acknowledged, with its number in the conversation.
+    /// Acknowledged, with its `mid`.
     Stored {
-        /// That number.
         mid: i64,
     },
     /// Refused: it must never arrive.
     Refused(String),
-    /// It may arrive, once.
+    /// Unknown: it may arrive at most once.
     Unknown(String),
 }
 
 impl Outcome {
-    /// Whether it was acknowledged.
     pub fn is_stored(&self) -> bool {
         matches!(self, Self::Stored { .. })
     }
@@ -37,33 +33,31 @@ impl Outcome {
 /// A delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Received {
-    /// The sender's number.
+    /// The sender's sequence number.
     pub number: u64,
-    /// Number in the conversation.
+    /// The message's number in the conversation.
     pub mid: i64,
-    /// The message's id.
     pub id: i64,
 }
 
-/// One way of a conversation.
+/// One direction of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Direction {
-    /// Who to whom.
+    /// Sender and receiver, for error messages.
     pub name: String,
     /// In the order of sending.
     pub sent: Vec<SentMessage>,
-    /// In the order of arrival, with repetitions.
+    /// In the order of arrival, including repeats.
     pub received: Vec<Received>,
 }
 
-/// Both ways.
+/// Both directions of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Conversation {
-    /// One per sender.
     pub directions: [Direction; 2],
 }
 
-/// Everything that must not be, one line each.
+/// Returns one line per violation.
 pub fn judge(conversation: &Conversation) -> Vec<String> {
     let mut violations = Vec::new();
     let mut owner_of_mid: BTreeMap<i64, (usize, u64)> = BTreeMap::new();
@@ -88,7 +82,7 @@ pub fn judge(conversation: &Conversation) -> Vec<String> {
     violations
 }
 
-/// The first delivery of each message; complains of a later one that differs, and of an order that is not the conversation's.
+/// Returns the first delivery of each message. Reports repeats that differ from it, and deliveries out of `mid` order.
 fn first_deliveries<'a>(
     direction: &'a Direction,
     say: &mut impl FnMut(String),
@@ -142,7 +136,7 @@ fn check_outcomes(direction: &Direction, first: &BTreeMap<u64, &Received>, say: 
     }
 }
 
-/// Acknowledged messages of one sender are numbered in the order of sending.
+/// Checks that the `mid`s of a sender's acknowledged messages increase in sending order.
 fn check_order(direction: &Direction, say: &mut impl FnMut(String)) {
     let mut before: Option<(u64, i64)> = None;
     for sent in &direction.sent {
@@ -189,7 +183,7 @@ mod tests {
         }
     }
 
-    /// Changes a good history and gives what is said then.
+    /// Applies `change` to a valid history, and returns the violations.
     fn after(change: impl FnOnce(&mut Direction)) -> String {
         let mut conversation = good();
         change(&mut conversation.directions[0]);
@@ -197,9 +191,9 @@ mod tests {
     }
 
     #[test]
-    fn a_good_history_is_good() {
+    fn valid_history_has_no_violations() {
         assert_eq!(judge(&good()), Vec::<String>::new());
-        // The same again is a redelivery, also late.
+        // An identical repeat is a redelivery, even a late one.
         assert_eq!(after(|way| way.received.push(way.received[0].clone())), "");
         assert_eq!(
             after(|way| way.sent[3].outcome = Outcome::Unknown("timeout".into())),
@@ -208,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn each_wrong_is_found() {
+    fn each_violation_is_detected() {
         assert!(
             after(|way| {
                 way.received.remove(1);

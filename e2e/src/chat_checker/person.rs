@@ -1,4 +1,4 @@
-//! One person who writes, reads and remembers.
+//! One simulated user, who sends, receives and records messages.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,10 +17,10 @@ use tokio::time::MissedTickBehavior;
 
 use super::{Log, Outcome, Phase, Received, SentMessage, TEXT_CANARY};
 
-/// Messages without an outcome with which a person stops to write.
+/// A user pauses while this many messages have no outcome.
 const IN_FLIGHT_MAX: usize = 32;
 
-/// What a person does all day.
+/// A user's settings and shared state.
 pub(super) struct Habits {
     pub(super) partner: String,
     pub(super) interval: Duration,
@@ -29,10 +29,10 @@ pub(super) struct Habits {
     pub(super) log: Arc<Mutex<Log>>,
 }
 
-/// A message on its way: its place in the log, when it was sent, what became of it.
+/// A message in flight. Resolves to its index in the log, its send time and its outcome.
 type Flight = BoxFuture<'static, (usize, Instant, Result<Sent, SendError>)>;
 
-/// Asks from both sides and waits until both are notified, because they may be in different data centres.
+/// Sends mutual friend requests and waits until both users are notified, because they may be in different data centres.
 pub(super) async fn make_friends(pair: &mut [(Client, Events)]) -> anyhow::Result<()> {
     let names: Vec<String> = pair.iter().map(|(client, _)| client.node().to_owned()).collect();
     for (index, (client, _)) in pair.iter().enumerate() {
@@ -67,7 +67,7 @@ async fn until_friends(events: &mut Events) -> anyhow::Result<()> {
     anyhow::bail!("the client ended")
 }
 
-/// Chats until told to listen, then to leave.
+/// Follows the chat's phases: sends, then only receives, then disconnects.
 pub(super) async fn live(client: Client, mut events: Events, mut habits: Habits) {
     let mut flights: FuturesUnordered<Flight> = FuturesUnordered::new();
     let mut clock = tokio::time::interval(habits.interval);
@@ -104,7 +104,7 @@ impl Habits {
     async fn write(&self, client: &Client) -> Result<Option<Flight>, SendError> {
         let index = {
             let mut log = self.log.lock();
-            // Under the lock: who ends the chat and finds nothing on its way must not be followed by one more message.
+            // Check under the lock, so that no message is sent after `Chat::end` has found none in flight.
             if *self.phases.borrow() != Phase::Chat {
                 return Ok(None);
             }
@@ -144,7 +144,8 @@ impl Habits {
             }
             Event::Reconnecting { attempt: 1, .. } => self.log.lock().breaks += 1,
             Event::Connected { .. } => {
-                // As an application does after a break; without it the server pushes what waited after a while.
+                // As an application would after a reconnect. Otherwise the server delivers offline messages only after
+                // a delay.
                 let _ = client.request_offline().await;
             }
             Event::Closed(reason) => self.log.lock().ended = Some(reason.to_string()),
@@ -152,7 +153,7 @@ impl Habits {
         }
     }
 
-    /// What the partner wrote. One's own message comes as well if its echo was lost with a connection.
+    /// Records a message from the partner. A user's own message also arrives if its echo was lost with a connection.
     fn note_message(&self, message: &TimMessage) {
         let from = message.from_node();
         if from != Some(self.partner.as_str()) {
@@ -162,7 +163,7 @@ impl Habits {
             .data_string
             .as_deref()
             .and_then(|text| text.strip_prefix(TEXT_CANARY)?.trim().parse().ok());
-        // Notices are messages as well.
+        // Notifications arrive as messages too, but have no sequence number.
         let Some(number) = number else { return };
         let (mid, id) = (message.mid.unwrap_or_default(), message.id.unwrap_or_default());
         self.log.lock().received.push(Received { number, mid, id });

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// Deepest level of fields shown; below lie objects of Kubernetes itself.
+/// Maximum depth of the fields shown. Deeper ones belong to Kubernetes' own types.
 const DEPTH_MAX: usize = 6;
 
 pub(super) fn render() -> String {
@@ -36,7 +36,7 @@ pub(super) fn render() -> String {
     page
 }
 
-/// The definitions as files, for `kubectl apply` and for the chart.
+/// Returns the CRD files, for `kubectl apply` and for the chart.
 pub(super) fn yaml() -> Vec<Generated> {
     let folders = ["crds/yaml", "charts/tim-operator/files/crds"];
     let files = tim_crds::yaml::all().unwrap_or_default();

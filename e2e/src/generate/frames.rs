@@ -1,4 +1,4 @@
-//! `docs/clients/frames.md` from the codec: what a client sends and gets, byte for byte, every command, every struct.
+//! `docs/clients/frames.md` from the codec: example frames byte for byte, and every command and struct.
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
@@ -178,7 +178,7 @@ fn write_commands(page: &mut String) {
     );
 }
 
-/// `OfflineEnd` as "offline end".
+/// Converts `OfflineEnd` to "offline end".
 fn name(command: Command) -> String {
     let mut name = String::new();
     for letter in format!("{command:?}").chars() {
@@ -190,7 +190,7 @@ fn name(command: Command) -> String {
     name
 }
 
-/// What a client sends with it, what the server sends with it, and what for.
+/// Describes a command: the client's payload, the server's payload and its purpose.
 fn described(command: Command) -> &'static str {
     match command {
         Command::Ack => "the sync id | `TimAck` | Confirms a delivery, or returns a request's result",
@@ -227,7 +227,7 @@ fn described(command: Command) -> &'static str {
     }
 }
 
-/// Names, what they are for, and their fields, the most used first.
+/// The name, purpose and fields of each struct, the most used first.
 const STRUCTS: [(&str, &str, &[Field]); 27] = [
     (
         "TimAuth",
@@ -366,7 +366,7 @@ fn write_structs(page: &mut String) {
     }
 }
 
-/// A type as thrift calls it.
+/// Returns the Thrift name of a Rust type.
 fn kind(rust_type: &str) -> String {
     let compact: String = rust_type.split_whitespace().collect();
     let replaced = [

@@ -1,4 +1,4 @@
-//! `docs/reference/ports.md`: who talks to whom, from the defaults of the configuration.
+//! `docs/reference/ports.md` from the configuration's defaults.
 
 use super::page_head;
 use std::fmt::Write as _;

@@ -1,76 +1,70 @@
-//! What the API server wrote down: who asked for what.
+//! Parses the API server's audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-/// HTTP status of a request that made an object.
+/// HTTP status of a request that created an object.
 const CREATED: u16 = 201;
 /// The annotation with the authorizer's decision.
 const DECISION: &str = "authorization.k8s.io/decision";
 
-/// One request.
+/// An audit event.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request {
-    /// Who asked.
     pub user: User,
-    /// What for: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete`, `deletecollection`.
+    /// `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     pub verb: String,
-    /// On what; requests for the API server itself have none.
+    /// `None` for a non-resource request.
     pub object_ref: Option<ObjectRef>,
-    /// The answer, once there is one.
+    /// `None` until there is a response.
     pub response_status: Option<ResponseStatus>,
-    /// When it came in; RFC 3339, so that texts compare as times do.
+    /// In RFC 3339, so that string order is time order.
     pub request_received_timestamp: String,
-    /// Remarks, among them how the authorizer decided.
+    /// Includes the authorizer's decision.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
-    /// `ResponseStarted` for the begin of a watch, `ResponseComplete` for an end.
+    /// `ResponseStarted` when a watch begins, `ResponseComplete` when a request ends.
     pub stage: String,
-    /// The path, with its parameters.
+    /// The path and query.
     #[serde(rename = "requestURI")]
     pub uri: String,
 }
 
-/// Who asked.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct User {
-    /// Name of the account.
     pub username: String,
 }
 
-/// On what.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ObjectRef {
-    /// Group; empty for the core.
+    /// Empty for the core group.
     pub api_group: String,
-    /// Kind, in the plural.
+    /// The plural resource name.
     pub resource: String,
-    /// Part of the object, such as `status`.
+    /// Such as `status`.
     pub subresource: String,
-    /// Namespace; empty for all or none.
+    /// Empty for a cluster-wide request.
     pub namespace: String,
-    /// Name; empty for lists.
+    /// Empty for lists.
     pub name: String,
 }
 
-/// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct ResponseStatus {
-    /// HTTP status.
     pub code: Option<u16>,
 }
 
 impl Request {
-    /// Whether it changes something.
+    /// Returns whether the request modifies an object.
     pub fn is_write(&self) -> bool {
         !matches!(self.verb.as_str(), "get" | "list" | "watch")
     }
 
-    /// Whether it was refused for want of rights. The status alone would not tell: what is created in a namespace that is
-    /// about to go is answered with 403 as well.
+    /// Returns whether the authorizer denied the request. The status alone is ambiguous: creating an object in a
+    /// terminating namespace also returns 403.
     pub fn is_forbidden(&self) -> bool {
         self.annotations
             .get(DECISION)
@@ -81,7 +75,7 @@ impl Request {
         self.response_status.as_ref().and_then(|status| status.code)
     }
 
-    /// One line for people.
+    /// Formats the request as one line.
     pub fn shown(&self) -> String {
         let code = self.code().unwrap_or_default();
         format!(
@@ -91,13 +85,13 @@ impl Request {
     }
 }
 
-/// The requests of one user, in the order of the log. A last line that is still being written is left out.
+/// Returns one user's requests in log order. An incomplete last line is skipped.
 ///
 /// # Errors
-/// A line is not what the API server writes.
+/// A line is not an audit event.
 pub fn requests_of(log: &str, user: &str) -> anyhow::Result<Vec<Request>> {
     let complete = log.rfind('\n').map_or("", |end| &log[..end]);
-    // Parsing is slow and most lines are of others.
+    // Filter first, because parsing is slow and most lines belong to other users.
     let mention = format!("\"username\":\"{user}\"");
     let mut requests = Vec::new();
     for line in complete.lines().filter(|line| line.contains(&mention)) {
@@ -109,10 +103,10 @@ pub fn requests_of(log: &str, user: &str) -> anyhow::Result<Vec<Request>> {
     Ok(requests)
 }
 
-/// A right: API group, resource (with subresource), verb.
+/// A permission: API group, resource (with subresource) and verb.
 pub type Right = (String, String, String);
 
-/// The rights that these requests used. Who applies an object that is not there yet needs the right to create it as well.
+/// Returns the permissions that these requests used. Applying an object that does not exist also needs `create`.
 pub fn rights_used<'a>(requests: impl IntoIterator<Item = &'a Request>) -> BTreeSet<Right> {
     let mut rights = BTreeSet::new();
     for request in requests {
@@ -148,7 +142,7 @@ mod tests {
     );
 
     #[test]
-    fn requests_are_read_by_user_and_become_rights() {
+    fn requests_are_filtered_by_user_and_mapped_to_permissions() {
         let requests = requests_of(LOG, "op").unwrap();
         assert_eq!(requests.len(), 2);
         assert!(requests[0].is_forbidden() && requests[0].is_write());

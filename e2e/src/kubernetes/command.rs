@@ -1,4 +1,4 @@
-//! Programs that the tests run as a user would: kubectl, helm, and the test cluster's own.
+//! Runs kubectl, helm and the test cluster's script as a user would.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,21 +10,19 @@ use tokio::process::Command;
 use super::progress::while_progressing;
 use crate::kubernetes::repository_root;
 
-/// What a program said.
+/// The result of a command.
 #[derive(Debug, Clone)]
 pub struct Output {
-    /// Whether it ended with 0.
+    /// Whether it exited with 0.
     pub success: bool,
-    /// Standard output.
     pub stdout: String,
-    /// Standard error.
     pub stderr: String,
 }
 
-/// Runs a program in the folder of the repository; `input` goes to its standard input.
+/// Runs a command in the repository's root, with `input` as its standard input.
 ///
 /// # Errors
-/// It cannot be started, or the cluster stalls while it runs. That it fails is part of the [`Output`].
+/// It cannot be started, or the cluster stalls while it runs. A non-zero exit is reported in the [`Output`].
 pub async fn run(
     program: impl AsRef<Path>,
     arguments: &[&str],
@@ -57,10 +55,10 @@ pub async fn run(
     })
 }
 
-/// As [`run`], gives the standard output.
+/// As [`run`], but returns the standard output.
 ///
 /// # Errors
-/// Also when it ends with another code than 0; the error holds what it said.
+/// Also a non-zero exit. The error contains the command's output.
 pub async fn expect(
     program: impl AsRef<Path>,
     arguments: &[&str],
@@ -78,18 +76,18 @@ pub async fn expect(
     Ok(output.stdout)
 }
 
-/// `kubectl`, as [`expect`].
+/// Runs `kubectl` with [`expect`].
 ///
 /// # Errors
-/// It ends with another code than 0.
+/// A non-zero exit.
 pub async fn kubectl(arguments: &[&str]) -> anyhow::Result<String> {
     expect("kubectl", arguments, None).await
 }
 
-/// `helm`, as [`expect`].
+/// Runs `helm` with [`expect`].
 ///
 /// # Errors
-/// It ends with another code than 0.
+/// A non-zero exit.
 pub async fn helm(arguments: &[&str]) -> anyhow::Result<String> {
     expect("helm", arguments, None).await
 }

@@ -1,5 +1,5 @@
-//! What explains a failed test: everything in a folder, and the gist of it in the error, since a machine of CI is gone when its
-//! output is read.
+//! Diagnostics for a failed test. Everything is written to a directory, and a summary goes into the error, because a CI
+//! machine is gone by the time its output is read.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use super::command::run;
 use super::surroundings::OPERATOR_NAMESPACE;
 use crate::kubernetes::repository_root;
 
-/// Lines of each log that the folder keeps.
+/// Lines saved from each log.
 const LOG_LINES: &str = "2000";
-/// Events, and complaints of each pod, that the error shows.
+/// Maximum number of Events, and of pods, in the error.
 const EVENTS_SHOWN_MAX: usize = 40;
 const COMPLAINTS_SHOWN_MAX: usize = 12;
 const KINDS: &str = "pods,events,statefulsets,timclusters,timrepartitions,timbackups,services,configmaps,persistentvolumeclaims,networkpolicies";
 
-/// Writes objects and logs into a folder; gives its path.
+/// Writes the objects and logs to a directory, and returns its path.
 pub(super) async fn keep(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {
     let namespace = sandbox.namespace.as_str();
     let folder = std::env::var_os("TIM_TEST_EVIDENCE")
@@ -51,7 +51,7 @@ pub(super) async fn keep(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// The namespace's Events, how often its containers have ended, and what its pods complain about.
+/// Summarises the namespace's Events, container restarts, and the warnings and errors of its pods.
 pub(super) async fn story(sandbox: &Sandbox) -> String {
     let events = "--output=custom-columns=AT:.metadata.creationTimestamp,ABOUT:.involvedObject.name,REASON:.reason,NOTE:.message";
     let ends = "--output=custom-columns=POD:.metadata.name,RESTARTS:.status.containerStatuses[*].restartCount,READY:.status.conditions[?(@.type==\"Ready\")].status,SINCE:.status.conditions[?(@.type==\"Ready\")].lastTransitionTime";

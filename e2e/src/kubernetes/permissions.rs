@@ -1,4 +1,4 @@
-//! The rights that the chart gives the operator, against those that it used.
+//! Compares the permissions that the chart grants the operator with those that it used.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::audit::Right;
 
-/// The chart's list: `charts/tim-operator/files/rules.yaml`.
+/// The content of `charts/tim-operator/files/rules.yaml`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rules {
@@ -22,15 +22,14 @@ pub struct Rules {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Rule {
-    /// Groups; the core is the empty one.
+    /// The core group is the empty string.
     pub api_groups: Vec<String>,
     /// Resources, with subresources.
     pub resources: Vec<String>,
-    /// Verbs.
     pub verbs: Vec<String>,
 }
 
-/// Rights that rules grant, one by one.
+/// Expands rules to individual permissions.
 pub fn granted<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> BTreeSet<Right> {
     let mut rights = BTreeSet::new();
     for rule in rules {
@@ -47,7 +46,7 @@ pub fn granted<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> BTreeSet<Right>
     rights
 }
 
-/// What differs, one line each: rights that were used and are not granted, and the other way round.
+/// Returns one line per permission that is used but not granted, or granted but not used.
 pub fn differences(granted: &BTreeSet<Right>, used: &BTreeSet<Right>) -> Vec<String> {
     let line = |word: &str, (group, resource, verb): &Right| format!("{word}: {verb} {resource} ({group})");
     let missing = used

@@ -11,7 +11,7 @@ use tim_test_support::Progress;
 
 use super::wait::Watched;
 
-/// Between two snapshots. Most waits end before the first.
+/// Interval between snapshots. Most waits end before the first.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// An API server that takes longer than this shows no progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,8 +1,7 @@
-//! Who may reach whom, computed from NetworkPolicies as a network that enforces them would.
+//! Evaluates NetworkPolicies as an enforcing network plugin would, because the test cluster has none.
 //!
-//! The test cluster's network enforces none, so this is the proof that the policies say what is meant: a connection is
-//! allowed when the sender's egress and the receiver's ingress both allow it; a pod that no policy of a direction selects is
-//! open in that direction.
+//! A connection is allowed if both the sender's egress and the receiver's ingress allow it. A pod that no policy
+//! selects for a direction is open in that direction.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -13,28 +12,23 @@ use k8s_openapi::api::networking::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-/// Labels.
 pub type Labels = BTreeMap<String, String>;
 
 /// One end of a connection.
 #[derive(Debug, Clone)]
 pub enum End {
-    /// A pod.
     Pod {
-        /// Its namespace.
         namespace: String,
-        /// Labels of that namespace.
         namespace_labels: Labels,
-        /// Its labels.
         labels: Labels,
-        /// Names of its ports.
+        /// Port numbers by name.
         ports: BTreeMap<String, i32>,
     },
-    /// Something outside.
+    /// An address outside the cluster.
     Address(Ipv4Addr),
 }
 
-/// Whether `from` may open a connection to a port of `to`.
+/// Returns whether `from` may connect to a port of `to`.
 pub fn is_allowed(policies: &[NetworkPolicy], from: &End, to: &End, protocol: &str, port: i32) -> bool {
     let wanted = Wanted { protocol, port, to };
     direction(policies, from, "Egress", |spec| {
@@ -49,7 +43,7 @@ pub fn is_allowed(policies: &[NetworkPolicy], from: &End, to: &End, protocol: &s
     })
 }
 
-/// Whether the policies that select a pod for a direction allow it; an end that none selects is open.
+/// Returns whether the policies that select a pod for a direction allow the connection. An unselected pod is open.
 fn direction(
     policies: &[NetworkPolicy],
     pod: &End,
@@ -76,7 +70,7 @@ fn direction(
     selecting.peek().is_none() || selecting.any(allows)
 }
 
-/// Without `policyTypes` a policy is about ingress, and about egress where it has rules for it.
+/// Without `policyTypes`, a policy applies to ingress, and to egress if it has egress rules.
 fn has_direction(spec: &NetworkPolicySpec, name: &str) -> bool {
     match &spec.policy_types {
         Some(types) if !types.is_empty() => types.iter().any(|type_| type_ == name),
@@ -115,7 +109,8 @@ impl Wanted<'_> {
     }
 }
 
-/// `owner` is the end that the policy selects: peers without a namespace selector are of its namespace.
+/// `owner` is the end that the policy selects. A peer without a namespace selector matches only in that end's
+/// namespace.
 fn fits_peers(peers: Option<&[NetworkPolicyPeer]>, other: &End, owner: &End) -> bool {
     let Some(peers) = peers.filter(|peers| !peers.is_empty()) else {
         return true;

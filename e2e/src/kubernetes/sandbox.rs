@@ -1,4 +1,4 @@
-//! A namespace of its own for each test, which enforces the pod security level "restricted".
+//! A separate namespace for each test, which enforces the "restricted" Pod Security Standard.
 
 use anyhow::Context as _;
 use k8s_openapi::NamespaceResourceScope;
@@ -11,21 +11,18 @@ use super::command::{Output, expect, kubectl, run};
 use super::evidence;
 use super::surroundings::RESTRICTED;
 
-/// A namespace of a test.
 #[derive(Clone)]
 pub struct Sandbox {
-    /// The cluster around it.
     pub surroundings: Surroundings,
-    /// Its name.
     pub namespace: String,
 }
 
 impl Sandbox {
-    /// Runs a test in a fresh namespace, with the operator installed. A test that fails leaves its
-    /// objects and logs in a folder that the error names; with `TIM_TEST_KEEP` also its namespace.
+    /// Runs a test in a new namespace, with the operator installed. If it fails, its objects and logs are saved to a
+    /// directory that the error names. `TIM_TEST_KEEP` then also keeps the namespace.
     ///
     /// # Errors
-    /// What the test says.
+    /// The test's error.
     pub async fn run(name: &str, test: impl AsyncFnOnce(&Self) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let surroundings = Surroundings::with_operator().await?;
         let sandbox = Self::create(surroundings, name).await?;
@@ -34,7 +31,7 @@ impl Sandbox {
             Err(error) => {
                 let folder = evidence::keep(&sandbox).await?;
                 let story = evidence::story(&sandbox).await;
-                // Its nodes would be in the way of the scenarios that follow.
+                // Delete the namespace, or its pods would disturb the following scenarios.
                 let left = match std::env::var_os("TIM_TEST_KEEP") {
                     Some(_) => None,
                     None => sandbox.delete().await.err(),
@@ -49,7 +46,7 @@ impl Sandbox {
         }
     }
 
-    /// Makes the namespace.
+    /// Creates the namespace.
     ///
     /// # Errors
     /// The API server refuses.
@@ -78,7 +75,7 @@ impl Sandbox {
         })
     }
 
-    /// Asks for the namespace to go; that it does is a test of its own.
+    /// Requests the namespace's deletion. A separate test checks that it completes.
     ///
     /// # Errors
     /// The API server refuses.
@@ -90,7 +87,7 @@ impl Sandbox {
         Ok(())
     }
 
-    /// The objects of a kind in this namespace.
+    /// Returns the API of a kind in this namespace.
     pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -98,10 +95,10 @@ impl Sandbox {
         Api::namespaced(self.surroundings.client.clone(), &self.namespace)
     }
 
-    /// `kubectl` in this namespace.
+    /// Runs `kubectl` in this namespace.
     ///
     /// # Errors
-    /// It ends with another code than 0.
+    /// A non-zero exit.
     pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut all = vec!["--namespace", &self.namespace];
         all.extend(arguments);

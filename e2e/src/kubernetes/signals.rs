@@ -1,25 +1,22 @@
-//! Traces, metrics and logs as the collector wrote them down: one batch of OTLP in JSON per line.
+//! Parses the traces, metrics and logs in the collector's file, which has one OTLP JSON batch per line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// A span.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Span {
-    /// Trace it belongs to.
+    /// The trace ID.
     pub trace: String,
-    /// Its id.
     pub id: String,
-    /// The span it hangs under; empty for a root.
+    /// The parent span's ID; empty for a root.
     pub parent: String,
-    /// Name.
     pub name: String,
     /// `service.instance.id` of the process.
     pub instance: String,
     /// `service.name` of the process.
     pub service: String,
-    /// Begin, in Unix nanoseconds.
+    /// Start, in Unix nanoseconds.
     pub start_nanos: u128,
     /// End, in Unix nanoseconds.
     pub end_nanos: u128,
@@ -36,7 +33,6 @@ pub struct Record {
     pub service: String,
     /// Severity, such as `WARN`.
     pub severity: String,
-    /// The text.
     pub body: String,
     /// Attributes, values as text.
     pub attributes: BTreeMap<String, String>,
@@ -53,7 +49,7 @@ pub struct Signals {
     pub metrics: BTreeMap<String, BTreeSet<String>>,
     /// Names of resource attributes.
     pub resource_attributes: BTreeSet<String>,
-    /// Number of series of each process: `service.instance.id` to distinct (metric, attributes).
+    /// The distinct series (metric and attributes) of each process, by `service.instance.id`.
     pub series: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -89,7 +85,7 @@ pub fn read(file: &str) -> anyhow::Result<Signals> {
 }
 
 impl Signals {
-    /// The spans of each trace.
+    /// Groups the spans by trace.
     pub fn traces(&self) -> BTreeMap<&str, Vec<&Span>> {
         let mut traces: BTreeMap<&str, Vec<&Span>> = BTreeMap::new();
         for span in &self.spans {

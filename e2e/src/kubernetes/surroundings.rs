@@ -1,4 +1,4 @@
-//! The Kubernetes cluster that the tests run against, the operator in it, and the machine around it if that is ours.
+//! The Kubernetes cluster under test, its operator, and control of its machine if it is the local test cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use crate::kubernetes::repository_root;
 
 /// Namespace of the operator.
 pub const OPERATOR_NAMESPACE: &str = "tim-system";
-/// Release and Deployment.
+/// Name of the Helm release.
 pub const OPERATOR_RELEASE: &str = "tim";
-/// Its Deployment, ServiceAccount and lease.
+/// Name of the operator's Deployment, ServiceAccount and Lease.
 pub const OPERATOR: &str = "tim-operator";
-/// How long the API server may take to answer.
+/// Timeout of API requests.
 const API_TIMEOUT: Duration = Duration::from_secs(30);
-/// Label by which a namespace refuses every pod that is not "restricted".
+/// The namespace label that enforces the "restricted" Pod Security Standard.
 pub const RESTRICTED: &str = "pod-security.kubernetes.io/enforce=restricted";
 
 /// A cluster with the operator in it.
@@ -25,17 +25,17 @@ pub const RESTRICTED: &str = "pod-security.kubernetes.io/enforce=restricted";
 pub struct Surroundings {
     /// The administrator's client.
     pub client: Client,
-    /// The test cluster's program; none on a cluster that was given by KUBECONFIG.
+    /// The test cluster's script; `None` for an external cluster.
     machine: Option<PathBuf>,
 }
 
 impl Surroundings {
-    /// Finds the cluster by `KUBECONFIG`.
+    /// Connects to the cluster in `KUBECONFIG`.
     ///
     /// # Errors
-    /// There is none; `e2e/kubernetes/run` gives one.
+    /// There is none. `e2e/kubernetes/run` provides one.
     pub async fn find() -> anyhow::Result<Self> {
-        // Others in the process may have chosen the same one before.
+        // Another test may have installed it already.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut config = Config::infer()
             .await
@@ -48,10 +48,10 @@ impl Surroundings {
         Ok(Self { client, machine })
     }
 
-    /// As [`Self::find`], and installs the chart as a user does; does nothing when that has been done.
+    /// As [`Self::find`], and installs the chart once per process.
     ///
     /// # Errors
-    /// Helm refuses, or the operator is not ready in time.
+    /// Helm fails, or the operator is not ready in time.
     pub async fn with_operator() -> anyhow::Result<Self> {
         static INSTALLED: tokio::sync::OnceCell<()> = tokio::sync::OnceCell::const_new();
         let surroundings = Self::find().await?;
@@ -107,7 +107,7 @@ impl Surroundings {
         }
     }
 
-    /// The OTLP endpoint of the test cluster's collector; started when it is not running.
+    /// Returns the OTLP endpoint of the test cluster's collector, starting it if needed.
     ///
     /// # Errors
     /// It does not start.
@@ -118,10 +118,10 @@ impl Surroundings {
         }
     }
 
-    /// Runs a command of the test cluster's program and gives its answer.
+    /// Runs a subcommand of the test cluster's script, and returns its output.
     ///
     /// # Errors
-    /// The cluster is not ours, or the command fails.
+    /// The cluster is external, or the command fails.
     pub async fn machine(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let program = self
             .machine
@@ -133,23 +133,23 @@ impl Surroundings {
     /// Sends a signal to the first process of a pod.
     ///
     /// # Errors
-    /// The cluster is not ours, or the pod has no running container.
+    /// The cluster is external, or the pod has no running container.
     pub async fn signal(&self, signal: &str, namespace: &str, pod: &str) -> anyhow::Result<()> {
         self.machine(&["signal", signal, namespace, pod]).await.map(drop)
     }
 
-    /// What the API server wrote down so far.
+    /// Returns the audit log so far.
     ///
     /// # Errors
-    /// The cluster is not ours.
+    /// The cluster is external.
     pub async fn audit_log(&self) -> anyhow::Result<String> {
         Ok(tokio::fs::read_to_string(self.machine(&["audit-log"]).await?).await?)
     }
 
-    /// What the collector received so far; nothing is fine.
+    /// Returns the collector's output so far, which may be empty.
     ///
     /// # Errors
-    /// The cluster is not ours.
+    /// The cluster is external.
     pub async fn collected(&self) -> anyhow::Result<String> {
         let path = self.machine(&["collector-file"]).await?;
         Ok(tokio::fs::read_to_string(path).await.unwrap_or_default())

@@ -1,4 +1,4 @@
-//! A TimCluster in a sandbox, as its user sees it: status, conditions, Events, addresses.
+//! Creates and inspects a TimCluster in a sandbox: status, conditions, Events and addresses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,21 +18,19 @@ use super::progress::while_progressing;
 use super::sandbox::Sandbox;
 use super::wait::{until_all, until_there};
 
-/// Between attempts to reach a Service: nothing tells when it has been set up.
+/// Delay between attempts to reach a Service, whose readiness cannot be watched.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A TimCluster by its name.
+/// A handle to a TimCluster.
 #[derive(Clone)]
 pub struct Cluster {
     sandbox: Sandbox,
-    /// Its name.
     pub name: String,
-    /// The objects.
     pub api: Api<TimCluster>,
 }
 
 impl Cluster {
-    /// The cluster of that name, there or not.
+    /// Returns a handle to the named cluster, which need not exist.
     pub fn of(sandbox: &Sandbox, name: &str) -> Self {
         Self {
             api: sandbox.api(),
@@ -41,17 +39,17 @@ impl Cluster {
         }
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` as they are and waits for three serving nodes.
+    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, and waits for three serving nodes.
     ///
     /// # Errors
-    /// They are not in time.
+    /// The cluster stalls first.
     pub async fn of_the_examples(sandbox: &Sandbox) -> anyhow::Result<Self> {
         let cluster = Self::apply_examples(sandbox).await?;
         cluster.until_serving(3).await?;
         Ok(cluster)
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` as they are and waits for nothing.
+    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, without waiting.
     ///
     /// # Errors
     /// The API server refuses.
@@ -76,7 +74,7 @@ impl Cluster {
         Ok(Self::of(sandbox, "chat"))
     }
 
-    /// Writes to the spec.
+    /// Applies a merge patch to the spec.
     ///
     /// # Errors
     /// The API server refuses.
@@ -88,28 +86,28 @@ impl Cluster {
             .await?)
     }
 
-    /// The object.
+    /// Reads the object.
     ///
     /// # Errors
-    /// It is not there.
+    /// It does not exist.
     pub async fn get(&self) -> anyhow::Result<TimCluster> {
         Ok(self.api.get(&self.name).await?)
     }
 
-    /// Waits until exactly that many nodes exist, all of the wanted revision, all serving, and nothing is left to do.
+    /// Waits until exactly that many nodes serve at the desired revision, and the operator is idle.
     ///
     /// # Errors
-    /// They are not in time.
+    /// The cluster stalls first.
     pub async fn until_serving(&self, nodes: i32) -> anyhow::Result<TimCluster> {
         let what = format!("{nodes} serving nodes");
         let cluster = until_there(&self.api, &self.name, &what, |cluster| is_settled(cluster, nodes)).await?;
         Ok(cluster)
     }
 
-    /// Waits for a condition with that status, and with a message that begins with the code if one is given.
+    /// Waits for a condition with that status, and with a message that begins with `code` if that is not empty.
     ///
     /// # Errors
-    /// It does not come in time.
+    /// The cluster stalls first.
     pub async fn until_condition(&self, type_: &str, status: &str, code: &str) -> anyhow::Result<Condition> {
         let what = format!("condition {type_}={status} {code}");
         let cluster = until_there(&self.api, &self.name, &what, |cluster| {
@@ -122,10 +120,10 @@ impl Cluster {
             .context("the condition that was just seen")
     }
 
-    /// The pods of its nodes by name.
+    /// Returns the nodes' pods by name.
     ///
     /// # Errors
-    /// The API server does not answer.
+    /// The API request fails.
     pub async fn pods(&self) -> anyhow::Result<BTreeMap<String, Pod>> {
         let pods: Api<Pod> = self.sandbox.api();
         let list = pods.list(&ListParams::default().labels(&self.labels())).await?;
@@ -140,10 +138,10 @@ impl Cluster {
         )
     }
 
-    /// Waits until its pods are as wished.
+    /// Waits until its pods satisfy a predicate.
     ///
     /// # Errors
-    /// They are not in time.
+    /// The cluster stalls first.
     pub async fn until_pods(
         &self,
         what: &str,
@@ -152,10 +150,10 @@ impl Cluster {
         until_all(&self.sandbox.api::<Pod>(), &self.labels(), what, wished).await
     }
 
-    /// The address for clients at each node that has one, by the node's name.
+    /// Returns the client address of each node that has one, by name.
     ///
     /// # Errors
-    /// The API server does not answer.
+    /// The API request fails.
     pub async fn node_addresses(&self) -> anyhow::Result<BTreeMap<String, Address>> {
         let port = self.get().await?.spec.listener(ListenerName::Client).port;
         let mut addresses = BTreeMap::new();
@@ -167,7 +165,7 @@ impl Cluster {
         Ok(addresses)
     }
 
-    /// The node of that ordinal, as a client finds it.
+    /// Returns the node with that ordinal as a server for clients.
     ///
     /// # Errors
     /// It has no address.
@@ -179,11 +177,11 @@ impl Cluster {
         ]))
     }
 
-    /// The cluster as clients find it: by its Service, once that lets somebody through. Kubernetes forwards a Service to a pod a
-    /// moment after the pod has become ready, and refuses connections until then.
+    /// Returns the client Service as a server, once it accepts connections. Kubernetes refuses them until shortly after
+    /// a pod has become ready.
     ///
     /// # Errors
-    /// There is no Service, it has no address, or nobody is let through in time.
+    /// The Service is missing, has no address, or accepts no connection in time.
     pub async fn service(&self) -> anyhow::Result<Server> {
         let server = self.announced_service().await?;
         let address = server.addresses.first().context("the Service has no address")?;
@@ -201,10 +199,10 @@ impl Cluster {
         Ok(server)
     }
 
-    /// The same while nobody may serve behind it yet.
+    /// As [`Self::service`], without waiting for it to accept connections.
     ///
     /// # Errors
-    /// There is no Service, or it has no address.
+    /// The Service is missing, or has no address.
     pub async fn announced_service(&self) -> anyhow::Result<Server> {
         let services: Api<Service> = self.sandbox.api();
         let service = services
@@ -225,10 +223,10 @@ impl Cluster {
         Ok(Server::at([format!("ws://{ip}:{port}").parse()?]))
     }
 
-    /// The Events about it.
+    /// Returns the cluster's Events.
     ///
     /// # Errors
-    /// The API server does not answer.
+    /// The API request fails.
     pub async fn events(&self) -> anyhow::Result<Vec<Event>> {
         let events: Api<Event> = self.sandbox.api();
         let list = events.list(&ListParams::default()).await?;
@@ -242,10 +240,10 @@ impl Cluster {
             .collect())
     }
 
-    /// Waits for Events about it that speak of a code; gives them.
+    /// Waits for Events of the cluster that mention `code`, and returns them.
     ///
     /// # Errors
-    /// None comes in time.
+    /// The cluster stalls first.
     pub async fn until_event(&self, code: &str) -> anyhow::Result<Vec<Event>> {
         let events: Api<Event> = self.sandbox.api();
         let about_code = |event: &Event| {
@@ -270,7 +268,7 @@ pub fn condition<'a>(cluster: &'a TimCluster, type_: &str) -> Option<&'a Conditi
         .find(|condition| condition.type_ == type_)
 }
 
-/// Whether the operator has nothing left to do and that many nodes serve.
+/// Returns whether that many nodes serve and the operator is idle.
 pub fn is_settled(cluster: &TimCluster, nodes: i32) -> bool {
     let Some(status) = &cluster.status else {
         return false;

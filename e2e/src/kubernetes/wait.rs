@@ -1,4 +1,4 @@
-//! Waiting for objects by watching them, never by sleeping.
+//! Waits for objects by watching instead of sleeping.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -13,11 +13,11 @@ use serde::de::DeserializeOwned;
 
 use super::progress::while_progressing;
 
-/// What can be watched and shown.
+/// A kind that can be watched and printed.
 pub trait Watched: Resource + Clone + Debug + Send + DeserializeOwned + Serialize + 'static {}
 impl<K: Resource + Clone + Debug + Send + DeserializeOwned + Serialize + 'static> Watched for K {}
 
-/// Until one object, which may be absent, is as wished; gives it.
+/// Waits until one object, which may be absent, satisfies a predicate, and returns it.
 ///
 /// # Errors
 /// The cluster stalls first; the error shows the object's last state.
@@ -31,7 +31,7 @@ pub async fn until<K: Watched>(
     let mut changes = pin!(watch_object(api.clone(), name));
     let watching = async {
         while let Some(change) = changes.next().await {
-            // The watcher begins again by itself after an error.
+            // The watcher restarts by itself after an error.
             let Ok(object) = change else { continue };
             let done = wished(object.as_ref());
             last = object;
@@ -45,7 +45,7 @@ pub async fn until<K: Watched>(
     Ok(last)
 }
 
-/// As [`until`], for an object that has to be there.
+/// As [`until`], for an object that must exist.
 ///
 /// # Errors
 /// As [`until`].
@@ -60,7 +60,7 @@ pub async fn until_there<K: Watched>(
         .context("the object is gone")
 }
 
-/// Until the objects of a label selector, taken together, are as wished; gives them by name.
+/// Waits until the objects that match a label selector together satisfy a predicate, and returns them by name.
 ///
 /// # Errors
 /// The cluster stalls first; the error lists the objects.

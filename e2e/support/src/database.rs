@@ -1,10 +1,10 @@
 //! Real PostgreSQL and MariaDB servers for tests, started from the distribution's packages.
 //!
-//! A [`Server`] lives in a temporary directory, listens on a free port of 127.0.0.1 and ends with the process that
-//! started it, however that ends: a small shell waits on a pipe that only this process holds open. It can be killed as
-//! a power failure would ([`Server::crash`]) and started again on the same data.
+//! A [`Server`] runs in a temporary directory on a free port of 127.0.0.1. It stops when the test process exits for any
+//! reason, because a shell wrapper waits on a pipe that only that process holds open. [`Server::crash`] kills it, and
+//! it can be restarted on the same data.
 //!
-//! Nothing is skipped: where a server is not installed the error names the package.
+//! A missing server never skips a test: the error names the package to install.
 
 mod pgbouncer;
 mod redis;
@@ -28,10 +28,11 @@ pub use pgbouncer::PgBouncer;
 pub use redis::Redis;
 pub use seaweed::Seaweed;
 
-/// Pause between two looks at a server that is starting or ending.
+/// Poll interval while a server starts or stops.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Runs the server until the pipe closes, then ends it and, unless it is to be started again, removes its directory.
+/// Shell wrapper that runs the server until the pipe closes, then stops it and, unless it will be restarted, removes
+/// its directory.
 const KEEPER: &str = r#"
 directory=$1; signal=$2; pidfile=$3; shift 3
 "$@" >> "$directory/log" 2>&1 &
@@ -42,10 +43,8 @@ wait
 [ -e "$directory/keep" ] || rm -rf "$directory"
 "#;
 
-/// Which server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// PostgreSQL.
     Postgres,
     /// MariaDB, or MySQL 8.4 if `TIM_TEST_MYSQL` is set.
     MariaDb,
@@ -79,7 +78,7 @@ impl Keeper {
             .arg(directory)
             .args([signal, pid_file])
             .args(program)
-            // A group of its own: a signal to the tests' group must not keep it from cleaning up.
+            // A separate process group, so that a signal to the tests' group cannot prevent the cleanup.
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -107,7 +106,7 @@ fn await_start(directory: &Path, check: impl Fn() -> Result<()>) -> Result<()> {
 }
 
 impl Server {
-    /// Makes a data directory and starts a server on it; returns when it accepts connections.
+    /// Creates a data directory, starts a server on it, and waits until it accepts connections.
     pub fn start(kind: Kind) -> Result<Self> {
         Self::create(kind, new_directory()?)
     }
@@ -190,7 +189,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Makes an empty database of its own for one test; returns its name.
+    /// Creates an empty database for one test, and returns its name.
     pub fn create_database(&self) -> Result<String> {
         let name = format!("test_{}", self.databases.fetch_add(1, Ordering::Relaxed));
         self.sql(&format!("CREATE DATABASE {name}"))?;
@@ -212,7 +211,7 @@ impl Server {
         self.port
     }
 
-    /// Runs SQL as the administrator; returns what the server's own client prints.
+    /// Runs SQL as the administrator, and returns the output of the server's command-line client.
     pub fn sql(&self, text: &str) -> Result<String> {
         match self.kind {
             Kind::Postgres => self.sql_in("postgres", text),
@@ -264,13 +263,13 @@ impl Server {
             .context("read the process id")
     }
 
-    /// Kills the server with SIGKILL and waits until it is gone. Its data stay.
+    /// Kills the server with SIGKILL and waits for its exit. The data is kept.
     pub fn crash(&mut self) -> Result<()> {
         self.signal("KILL")?;
         self.end()
     }
 
-    /// Sends a signal to the server: `STOP` and `CONT` make it answer nobody for a while, also on connections it has.
+    /// Sends a signal to the server. `STOP` freezes it, including its open connections, until `CONT`.
     pub fn signal(&self, signal: &str) -> Result<()> {
         let server = self.pid()?;
         let send = |process| crate::send_signal(process, signal);
@@ -282,7 +281,7 @@ impl Server {
                 send(child)?;
             }
         }
-        // The program that changes the user stops together with its child, and goes on only when it is told to.
+        // The wrapper that switches user stops together with its child, and needs its own `CONT`.
         if let Some(starter) = parent_of(server).filter(|_| signal == "CONT") {
             send(starter)?;
         }
@@ -314,10 +313,10 @@ impl Server {
         await_start(directory, || self.sql("SELECT 1").map(drop))
     }
 
-    /// Ends the server, if it still runs, and waits for that; the data stay.
+    /// Stops the server if it is running, and waits for its exit. The data is kept.
     fn end(&mut self) -> Result<()> {
         if let Some(mut keeper) = self.keeper.take() {
-            // What stands still ends never; and it may be dead already.
+            // A frozen server cannot exit. Ignore errors, because it may already be dead.
             let _ = self.signal("CONT");
             let keep = self.directory.join("keep");
             fs::File::create(&keep)?.flush()?;
@@ -340,7 +339,7 @@ impl Drop for Server {
     }
 }
 
-/// Every process with the one that has started it.
+/// Returns every process ID with its parent's.
 fn parents() -> Result<Vec<(u32, u32)>> {
     let processes = fs::read_dir("/proc")?
         .flatten()
@@ -352,12 +351,12 @@ fn parents() -> Result<Vec<(u32, u32)>> {
 
 fn parent_of(process: u32) -> Option<u32> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The second field, the program's name, may hold spaces; the parent is the second one after it.
+    // The second field, the command name, may contain spaces. The parent is the second field after it.
     let after_name = stat.rsplit(')').next()?;
     after_name.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// A directory of its own directly under the temporary one: PostgreSQL limits the length of its socket's path.
+/// Creates a directory directly under the temporary one, because the length of a socket path is limited.
 fn new_directory() -> Result<PathBuf> {
     new_directory_in(&std::env::temp_dir())
 }
@@ -378,7 +377,7 @@ fn is_root() -> bool {
     fs::metadata("/proc/self").is_ok_and(|metadata| std::os::unix::fs::MetadataExt::uid(&metadata) == 0)
 }
 
-/// A program on the path or in the folders where distributions put servers.
+/// Finds a binary on `PATH` or in the directories where distributions install servers.
 fn binary(name: &str, package: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
@@ -486,7 +485,7 @@ fn init_mariadb(directory: &Path) -> Result<()> {
         text(mysql_or("mysqld-8.4", "mariadb-install-db", "mariadb-server")?),
         "--no-defaults".to_owned(),
         format!("--datadir={}", directory.join("data").display()),
-        // A starting server deletes the temporary tables that it finds there, also those of other servers.
+        // A starting server deletes the temporary tables that it finds there, even those of other servers.
         format!("--tmpdir={}", directory.display()),
         "--user=root".to_owned(),
     ];

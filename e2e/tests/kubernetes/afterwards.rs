@@ -1,4 +1,4 @@
-//! What the whole run has left in the audit log, at the collector, and in the cluster. Runs at the end.
+//! Checks the audit log, the collected telemetry and the cluster after all other scenarios.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ use tim_e2e::kubernetes::wait::until_all;
 use tim_e2e::kubernetes::{Surroundings, repository_root};
 use tim_telemetry::names::{ATTRIBUTES, METRICS, SPANS};
 
-/// Series that one node may have.
+/// Maximum number of metric series per node.
 const SERIES_PER_NODE_MAX: usize = 2_000;
-/// Requests that every client makes for itself, without a rule: reviews of rights, discovery.
+/// API groups that every client may use without a rule, for access reviews.
 const OWN_GROUPS: [&str; 2] = ["authorization.k8s.io", "authentication.k8s.io"];
 
-/// Rights that an admission plugin checks, which leave no request of their own.
+/// Permissions that an admission plugin checks, and that therefore have no request in the audit log.
 const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
     ("timcluster.io", "timclusters/finalizers", "update"),
     ("", "services", "delete"),
@@ -29,7 +29,7 @@ const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn full_the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Result<()> {
+async fn full_chart_grants_exactly_the_permissions_used() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
     let requests = requests_of(&surroundings.audit_log().await?, &user)?;
@@ -67,7 +67,7 @@ async fn full_the_chart_grants_every_right_that_was_used_and_no_other() -> anyho
 }
 
 #[tokio::test]
-async fn no_signal_holds_a_password_an_account_or_a_message() -> anyhow::Result<()> {
+async fn telemetry_contains_no_password_account_or_message() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let collected = surroundings.collected().await?;
     anyhow::ensure!(
@@ -100,7 +100,6 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
     let attributes: BTreeSet<&str> = ATTRIBUTES.iter().map(|attribute| attribute.name).collect();
     let mut unknown = BTreeSet::new();
     for span in &signals.spans {
-        // Names of spans may end in a closed set of values: the known part is a prefix.
         if !spans.contains(span.name.as_str()) {
             unknown.insert(format!("span {}", span.name));
         }
@@ -153,7 +152,7 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
 async fn full_the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());
-    // With `TIM_TEST_KEEP` those of failed tests stay, to be looked at; only those that were asked to go count.
+    // `TIM_TEST_KEEP` keeps the namespaces of failed tests, so only those being deleted count.
     let deleting = |namespace: &Namespace| namespace.metadata.deletion_timestamp.is_some();
     until_all(&namespaces, "tim-test", "namespaces are gone", |all| {
         !all.values().any(deleting)

@@ -1,4 +1,4 @@
-//! The two resources as a real API server sees them.
+//! The custom resources against a real API server.
 
 use anyhow::Context as _;
 use kube::api::{Api, Patch, PatchParams};
@@ -7,11 +7,11 @@ use tim_crds::testing::{BadSpec, bad_specs};
 use tim_e2e::kubernetes::command::{expect, kubectl, run};
 use tim_e2e::kubernetes::{Sandbox, repository_root};
 
-/// What the API server says to a bad spec; nothing when it takes it.
+/// Returns the API server's error for an invalid spec, or `None` if it accepts the spec.
 async fn answer(sandbox: &Sandbox, case: &BadSpec) -> anyhow::Result<Option<String>> {
     let object = |spec: &Value| {
         let mut object = case.object(spec);
-        // So that no operator acts on it.
+        // Keep the operator from acting on it.
         object["metadata"]["annotations"] = json!({tim_crds::labels::ANNOTATION_PAUSE: "true"});
         object.to_string()
     };
@@ -37,7 +37,7 @@ async fn answer(sandbox: &Sandbox, case: &BadSpec) -> anyhow::Result<Option<Stri
 }
 
 #[tokio::test]
-async fn every_bad_spec_is_refused_in_the_words_of_the_table() -> anyhow::Result<()> {
+async fn api_server_rejects_every_bad_spec_with_its_message() -> anyhow::Result<()> {
     Sandbox::run("bad-specs", async |sandbox| {
         let mut wrong = Vec::new();
         for case in bad_specs()? {
@@ -85,7 +85,7 @@ async fn defaults_are_filled_in_by_the_api_server() -> anyhow::Result<()> {
         let minimal = json!({"apiVersion": tim_crds::API_VERSION, "kind": "TimCluster", "metadata": {"name": "minimal"}, "spec": {}});
         let dry = PatchParams { dry_run: true, ..PatchParams::apply("test") };
         let made = api.patch("minimal", &dry, &Patch::Apply(minimal)).await?;
-        // What the types fill in on a laptop is what the API server fills in.
+        // The Rust types must apply the same defaults as the API server.
         let local: tim_crds::TimClusterSpec = serde_json::from_value(json!({}))?;
         anyhow::ensure!(made.spec == local, "{:#?}\nis not\n{local:#?}", made.spec);
         Ok(())
@@ -94,7 +94,7 @@ async fn defaults_are_filled_in_by_the_api_server() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn the_plain_manifests_are_those_of_the_chart_and_apply_cleanly() -> anyhow::Result<()> {
+async fn plain_manifests_match_the_chart_and_apply() -> anyhow::Result<()> {
     let surroundings = tim_e2e::kubernetes::Surroundings::with_operator().await?;
     let generated = expect("charts/manifests/generate", &["--stdout"], None).await?;
     let committed = std::fs::read_to_string(repository_root().join("charts/manifests/tim-operator.yaml"))?;
@@ -115,7 +115,7 @@ async fn the_plain_manifests_are_those_of_the_chart_and_apply_cleanly() -> anyho
         said.contains("deployment.apps/tim-operator serverside-applied"),
         "{said}"
     );
-    // The definitions in the chart are those of the types.
+    // The chart's CRDs match the Rust types.
     for file in tim_crds::yaml::all()? {
         let copy = repository_root()
             .join("charts/tim-operator/files/crds")
@@ -151,7 +151,8 @@ async fn the_resources_are_found_by_their_short_names_and_show_their_columns() -
     Ok(())
 }
 
-/// The columns that `kubectl get` shows, in capitals; the name is left out. Those of a priority above 0 are for `-o wide`.
+/// Returns the upper-case columns of `kubectl get`, except the name. Columns with a priority above 0 appear only with
+/// `-o wide`.
 async fn table_columns(kind: &str) -> anyhow::Result<String> {
     let name = format!("{kind}.timcluster.io");
     let definition = kubectl(&["get", "customresourcedefinition", &name, "-o=json"]).await?;

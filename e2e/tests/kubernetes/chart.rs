@@ -1,4 +1,4 @@
-//! The operator's chart, as Helm sees it.
+//! Tests of the operator's Helm chart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use tim_e2e::kubernetes::{Surroundings, repository_root};
 
 const CHART: &str = "charts/tim-operator";
 
-/// What Helm says to values that it refuses.
+/// Returns Helm's error for invalid values.
 async fn refusal(values: &str) -> anyhow::Result<String> {
     let output = run(
         "helm",
@@ -46,13 +46,13 @@ async fn misspelt_values_are_refused_with_the_nearest_name() -> anyhow::Result<(
         let refused = refusal(values).await?;
         anyhow::ensure!(refused.contains(said), "{values}: {refused}");
     }
-    // Types are the schema's business.
+    // The values schema checks types.
     anyhow::ensure!(refusal("rbac.scope=galaxy").await?.contains("/rbac/scope"));
     Ok(())
 }
 
 #[tokio::test]
-async fn a_service_monitor_without_its_definition_is_refused_in_one_sentence() -> anyhow::Result<()> {
+async fn service_monitor_without_crd_is_refused_briefly() -> anyhow::Result<()> {
     let refused = refusal("serviceMonitor.enabled=true").await?;
     anyhow::ensure!(
         refused.contains("serviceMonitor.enabled needs the CRDs of the Prometheus Operator"),
@@ -62,7 +62,7 @@ async fn a_service_monitor_without_its_definition_is_refused_in_one_sentence() -
 }
 
 #[tokio::test]
-async fn the_names_of_values_are_those_of_the_schema_and_all_have_a_default() -> anyhow::Result<()> {
+async fn values_match_the_schema_and_have_defaults() -> anyhow::Result<()> {
     let folder = repository_root().join(CHART);
     let schema: Value = serde_json::from_str(&std::fs::read_to_string(folder.join("values.schema.json"))?)?;
     let defaults: Value = serde_yaml::from_str(&std::fs::read_to_string(folder.join("values.yaml"))?)?;
@@ -104,7 +104,7 @@ async fn the_names_of_values_are_those_of_the_schema_and_all_have_a_default() ->
 }
 
 #[tokio::test]
-async fn the_chart_works_as_a_part_of_another_chart() -> anyhow::Result<()> {
+async fn chart_works_as_a_subchart() -> anyhow::Result<()> {
     let parent = tempfile::tempdir()?;
     std::fs::write(
         parent.path().join("Chart.yaml"),

@@ -1,11 +1,11 @@
-//! Scenarios on a real Kubernetes. `e2e/kubernetes/run` brings the cluster, the images and the order:
+//! Scenarios on a real Kubernetes. `e2e/kubernetes/run` provides the cluster and the images, and sets the order:
 //!
-//! | module | runs | what |
+//! | module | runs | covers |
 //! |---|---|---|
-//! | `api`, `chart` | first | what the API server and Helm say; needs no running node |
-//! | `cluster` | several at once | TimClusters, each in a namespace of its own |
-//! | `alone` | one by one | what disturbs everybody: Kubernetes nodes drained, the operator killed |
-//! | `afterwards` | at the end | what the audit log and the collector hold of all that |
+//! | `api`, `chart` | first | validation by the API server and Helm; needs no running node |
+//! | `cluster` | concurrently | TimClusters, each in its own namespace |
+//! | `alone` | one at a time | cluster-wide disturbances, such as draining a Kubernetes node or killing the operator |
+//! | `afterwards` | last | the audit log and the telemetry of the whole run |
 #![allow(
     clippy::print_stderr,
     reason = "measured times and tallies are shown beside the results"

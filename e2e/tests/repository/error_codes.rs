@@ -1,28 +1,27 @@
-//! Error codes: none is shown that cannot be explained, none is explained that nobody shows, and nothing that ends badly goes
-//! without one.
+//! Every error code in use is in the catalogue, every catalogue entry is used, and every user-visible failure has a
+//! code.
 //!
-//! By type a failure of `tim`, a refusal to a client and a cause on a node's pages carry an entry of the catalogue
-//! (`Failure`, `Refusal`, `Report`). What is left are the places that go round these types, and they are searched for here:
-//! exit codes given without a failure, text written to standard error, errors logged without their code, pages that
-//! refuse, and conditions with words of their own. Each that has no code is listed with the reason why it needs none.
+//! The types `Failure`, `Refusal` and `Report` guarantee a catalogue entry. These tests search the sources for the
+//! paths that bypass them: bare exit codes, writes to standard error, error logs, HTTP error statuses and hand-written
+//! conditions. Each one without a code must be listed with a reason.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::path::{Path, PathBuf};
 use tim_e2e::generate::repository_root;
 
-/// Where the programs' own sources are.
+/// The directories of the product's sources.
 const SOURCES: [&str; 3] = ["node", "operator", "crds"];
-/// Parts of them that no user meets: the catalogue itself, what only tests use.
+/// Paths within them that users never encounter: the catalogue itself, and test support.
 const NOT_PROGRAMS: [&str; 4] = [
     "node/shared/catalogue",
     "node/testing/simulator",
     "node/testing/fuzz",
     "crds/src/testing",
 ];
-/// Endings of the files that may name a code.
+/// Extensions of the files that may mention a code.
 const ENDINGS: [&str; 10] = ["rs", "md", "yaml", "yml", "tpl", "toml", "json", "sh", "txt", "1"];
 
-/// Words that look like codes and are none: file, word, reason.
+/// Words that look like codes but are not, as (file, word, reason).
 const NO_CODES: [(&str, &str, &str); 3] = [
     (
         "node/shared/catalogue/src/tests.rs",
@@ -33,7 +32,7 @@ const NO_CODES: [(&str, &str, &str); 3] = [
     ("e2e/tests/repository/error_codes.rs", "TIM-X999", "this list"),
 ];
 
-/// Beginnings of expressions that may show an error past the types that carry codes.
+/// Prefixes of expressions that may report an error without the types that carry codes.
 const MARKS: [&str; 16] = [
     "Exit::Failed",
     "Exit::Usage",
@@ -52,10 +51,10 @@ const MARKS: [&str; 16] = [
     "Judgement::unknown(",
     "Judgement::yes(",
 ];
-/// Conditions that are bad news when they are true; the others are when they are false or unknown.
+/// Conditions that indicate a problem when true. All others do when false or unknown.
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
-/// Expressions with a mark and no code: file, part of the expression, and why that is right.
+/// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
 const NEED_NONE: [(&str, &str, &str); 47] = [
     (
         "node/edge/src/attachments/tus.rs",
@@ -245,16 +244,16 @@ const CONDITIONS: &str = "operator/plan/src/cluster/status/conditions.rs";
 
 pub(crate) struct Source {
     pub(crate) path: String,
-    /// Without its tests.
+    /// The file's text without its unit tests.
     pub(crate) text: String,
 }
 
-/// Every file below, as path relative to the root.
+/// Collects the wanted files below `folder`, as paths relative to the repository's root.
 pub(crate) fn files(folder: &Path, wanted: &dyn Fn(&Path) -> bool, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         if path.is_dir() {
-            // What cargo builds; a module may be called target too.
+            // Detect cargo's output by its tag, because a module may be named `target` too.
             let is_built = path.join("CACHEDIR.TAG").exists();
             if !is_built && !name.to_string_lossy().starts_with('.') {
                 files(&path, wanted, found);
@@ -270,7 +269,7 @@ fn relative(path: &Path) -> String {
     path.strip_prefix(root).unwrap().to_string_lossy().into_owned()
 }
 
-/// The sources of the programs, without tests.
+/// Returns the product's sources, without tests.
 pub(crate) fn sources() -> Vec<Source> {
     let mut paths = Vec::new();
     let is_source = |path: &Path| path.extension().is_some_and(|ending| ending == "rs");
@@ -292,7 +291,7 @@ pub(crate) fn sources() -> Vec<Source> {
     sources
 }
 
-/// Words of the form of a code.
+/// Returns the words that have the form of an error code.
 fn codes(text: &str) -> Vec<&str> {
     text.match_indices("TIM-")
         .filter_map(|(start, _)| text.get(start..start + 8))
@@ -337,7 +336,7 @@ fn every_code_that_is_named_anywhere_is_in_the_catalogue() {
 }
 
 #[test]
-fn every_cause_of_the_catalogue_has_its_place_on_the_page_and_is_told_by_something() {
+fn every_cause_is_documented_and_used() {
     let page = std::fs::read_to_string(repository_root().join("docs/reference/errors.md")).unwrap();
     let sources = sources();
     let catalogue = names_in_the_catalogue();
@@ -363,7 +362,7 @@ fn every_cause_of_the_catalogue_has_its_place_on_the_page_and_is_told_by_somethi
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The name of each cause's constant, by code.
+/// Returns the name of each cause's constant, by code.
 fn names_in_the_catalogue() -> std::collections::HashMap<String, String> {
     let mut paths = Vec::new();
     files(
@@ -384,7 +383,7 @@ fn names_in_the_catalogue() -> std::collections::HashMap<String, String> {
     names
 }
 
-/// Whether the text has the name as a word of its own.
+/// Returns whether the text contains `name` as a whole word.
 pub(crate) fn has_word(text: &str, name: &str) -> bool {
     let is_part = |character: Option<char>| character.is_some_and(|one| one.is_alphanumeric() || one == '_');
     text.match_indices(name).any(|(start, _)| {
@@ -393,7 +392,7 @@ pub(crate) fn has_word(text: &str, name: &str) -> bool {
 }
 
 #[test]
-fn nothing_ends_badly_without_a_code() {
+fn every_failure_path_has_a_code() {
     let sources = sources();
     let mut without = Vec::new();
     let mut used = vec![false; NEED_NONE.len()];
@@ -422,7 +421,7 @@ fn nothing_ends_badly_without_a_code() {
     assert!(stale.is_empty(), "nothing is so any more: {stale:#?}");
 }
 
-/// From a mark to the end of its call, or of its line.
+/// Returns the text from `start` to the end of its call or line.
 fn expression(text: &str, start: usize) -> &str {
     let rest = &text[start..];
     let line = rest.lines().next().unwrap_or_default();
@@ -443,7 +442,7 @@ fn expression(text: &str, start: usize) -> &str {
     rest
 }
 
-/// Answers that are no failure.
+/// Statuses that are not failures.
 const WELL: [&str; 5] = [
     "StatusCode::OK",
     "StatusCode::CREATED",
@@ -452,15 +451,15 @@ const WELL: [&str; 5] = [
     "StatusCode::NOT_MODIFIED",
 ];
 
-/// Whether it is the status of an administrators' call: that of a `Problem`, which is not made without a cause.
+/// Returns whether the match is the status of an admin API `Problem`, which always has a cause.
 fn is_of_problem(mark: &str, source: &Source) -> bool {
     let of_administrators = source.path.starts_with("node/admin/") && has_word(&source.text, "Problem");
     mark == "StatusCode::" && of_administrators
 }
 
-/// Whether what is shown there has a code, as far as the text can tell.
+/// Returns whether the expression appears to report a code.
 fn carries_code(mark: &str, before: &str, expression: &str) -> bool {
-    // `Failure::new(&CAUSE, …).exit(Exit::Refused)`; comparisons and the list of all show nothing.
+    // A condition that is true is a failure only if it is in `BAD_WHEN_TRUE`.
     if mark == "Judgement::yes(" && !BAD_WHEN_TRUE.iter().any(|kind| expression.contains(kind)) {
         return true;
     }

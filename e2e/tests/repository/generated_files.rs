@@ -1,4 +1,4 @@
-//! What is generated and committed equals what the code says now.
+//! The committed generated files are up to date.
 
 use tim_e2e::generate;
 

@@ -31,7 +31,7 @@ use super::operator::kill_operator;
 const HOST: &str = "198.18.0.1";
 const CHAT: &str = "backup";
 const PAIRS: usize = 3;
-/// Messages that everybody sends and receives between two steps.
+/// Messages that each user sends and receives between two steps.
 const SOME: usize = 5;
 /// The person who sends the attachment, and takes no part in the chat.
 const AUTHOR: usize = 2 * PAIRS;
@@ -124,7 +124,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
         "config": {"inline": {"sessions": {"per_account_max": 10}}},
         "backup": {"s3": s3},
         "attachments": attachments(s3, "original"),
-        // Kubernetes looks at a terminating namespace again only after half of its pods' longest grace period.
+        // Kubernetes rechecks a terminating namespace only after half of its pods' longest grace period.
         "drain": {"timeoutSeconds": 10},
         "pod": {"terminationGracePeriodSeconds": 40},
     });

@@ -16,7 +16,7 @@ async fn full_nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Res
         let mut chat = Chat::start(&Plan::named("drain"), |_| server.clone()).await?;
         chat.until_all_chat(5).await?;
 
-        // The machine of a node, but not the database's: that is another test.
+        // Choose a machine with a node but not the database, whose loss another test covers.
         let place = async |pod: &str| {
             sandbox
                 .kubectl(&["get", "pod", pod, "--output=jsonpath={.spec.nodeName}"])

@@ -53,7 +53,7 @@ async fn full_layout_goes_from_one_to_four_partitions_and_back_without_loss() ->
         until_layout(&cluster, FOUR).await?;
         chat.until_all_chat(SOME).await?;
 
-        // The layout no longer names d3, but d3 cannot be removed before its range has moved.
+        // The new layout omits d3, but d3 cannot be removed before its range has moved.
         apply(sandbox, &ALL[..3], ONE, None).await?;
         let events = cluster.until_event("TIM-S121").await?;
         let note = events[0].note.as_deref().unwrap_or_default();

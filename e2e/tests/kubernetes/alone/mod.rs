@@ -1,4 +1,4 @@
-//! What disturbs everybody, one by one.
+//! Scenarios that disturb the whole Kubernetes cluster, and so run one at a time.
 
 mod backup;
 mod drain;

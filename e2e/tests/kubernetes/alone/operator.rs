@@ -1,4 +1,4 @@
-//! An operator that is killed at any point goes on where it was.
+//! An operator that is killed at any point resumes its work.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use tim_e2e::kubernetes::command::kubectl;
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
-/// How often it is killed during one change.
+/// Number of kills during one change.
 const KILLS: usize = 3;
-/// Longest time between the change and a kill, and between two kills.
+/// Maximum time between the change and a kill, and between two kills.
 const LONGEST_LIFE_MILLIS: u64 = 2_500;
 
-/// The seed of this run; printed, and taken from the environment to repeat one.
+/// Returns this run's seed, which is printed. Set `TIM_TEST_SEED` to repeat a run.
 fn seed() -> u64 {
     std::env::var("TIM_TEST_SEED")
         .ok()
@@ -28,7 +28,7 @@ fn seed() -> u64 {
         .unwrap_or_else(|| rand::rng().random())
 }
 
-/// Deletes every pod of the operator without a goodbye.
+/// Deletes every operator pod without a grace period.
 pub(super) async fn kill_operator(client: &kube::Client) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), OPERATOR_NAMESPACE);
     let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={OPERATOR}"));
@@ -93,7 +93,7 @@ async fn full_an_operator_killed_at_random_points_reaches_the_spec() -> anyhow::
 
 async fn disturb(sandbox: &Sandbox, random: &mut StdRng) -> anyhow::Result<()> {
     for _ in 0..KILLS {
-        // The point in time is the input of this test.
+        // The random delay is this test's input.
         tokio::time::sleep(Duration::from_millis(random.random_range(0..LONGEST_LIFE_MILLIS))).await;
         kill_operator(&sandbox.surroundings.client).await?;
         kubectl(&[

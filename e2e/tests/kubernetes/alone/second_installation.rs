@@ -1,4 +1,4 @@
-//! Two installations in two namespaces, each with the rights for its own only.
+//! Two installations in two namespaces, each with permissions for its own only.
 
 use anyhow::Context as _;
 use tim_e2e::kubernetes::Sandbox;
@@ -49,10 +49,10 @@ async fn scale_first_installation(replicas: u8) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_two_installations_work_beside_each_other_in_their_own_namespaces() -> anyhow::Result<()> {
+async fn full_two_installations_coexist_in_separate_namespaces() -> anyhow::Result<()> {
     Sandbox::run("beside-one", async |one| {
         let two = Sandbox::create(one.surroundings.clone(), "beside-two").await?;
-        // It looks at all namespaces, so it steps aside.
+        // The shared installation watches all namespaces, so stop it.
         scale_first_installation(0).await?;
         let outcome = side_by_side(one, &two).await;
         scale_first_installation(2).await?;
@@ -71,7 +71,7 @@ async fn side_by_side(one: &Sandbox, two: &Sandbox) -> anyhow::Result<()> {
     for sandbox in [one, two] {
         Cluster::of(sandbox, "minimal").until_serving(1).await?;
     }
-    // Not one right in the other's namespace.
+    // It has no permission in the other's namespace.
     let account = format!("--as=system:serviceaccount:{}:first-operator", one.namespace);
     let allowed = |namespace: &str| {
         let arguments: Vec<String> = [

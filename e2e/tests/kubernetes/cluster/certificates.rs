@@ -1,4 +1,5 @@
-//! A certificate of somebody else's authority: clients believe it, its Secret may come late, and a renewal restarts nothing.
+//! An externally issued listener certificate: clients trust it, its Secret may appear late, and a renewal restarts
+//! nothing.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::progress::{NO_TIMEOUT, while_progressing};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
-/// Puts a new certificate for that address into the Secret; gives it, as those need it who believe nobody else.
+/// Writes a new self-signed certificate for `address` to the Secret, and returns it for clients to trust.
 async fn issue(sandbox: &Sandbox, address: IpAddr) -> anyhow::Result<String> {
     let issued = rcgen::generate_simple_self_signed([address.to_string()])?;
     let certificate = issued.cert.pem();
@@ -23,7 +24,7 @@ async fn issue(sandbox: &Sandbox, address: IpAddr) -> anyhow::Result<String> {
     Ok(certificate)
 }
 
-/// Kubernetes brings a changed Secret to the pods in its own time, and tells nobody when it has: asks until it is believed.
+/// Polls until the TLS handshake succeeds. The kubelet's refresh of a mounted Secret cannot be watched.
 async fn until_believed(server: &Server) -> anyhow::Result<()> {
     let begin = Instant::now();
     let credentials = Credentials::password("late", "secret", "");
@@ -62,7 +63,7 @@ async fn rotate_storage_key(sandbox: &Sandbox) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_clients_believe_a_certificate_whose_secret_comes_late_and_is_renewed() -> anyhow::Result<()> {
+async fn full_late_and_renewed_listener_certificate_is_served() -> anyhow::Result<()> {
     Sandbox::run("certificate", async |sandbox| {
         let listener =
             json!({"name": "client", "port": 443, "tls": true, "certificateSecretRef": {"name": "chat-tls"}});
@@ -101,7 +102,7 @@ async fn full_clients_believe_a_certificate_whose_secret_comes_late_and_is_renew
         let second = issue(sandbox, address.host().parse()?).await?;
         until_believed(&secured()?.trusting(second.as_bytes())?).await?;
         rotate_storage_key(sandbox).await?;
-        // Those who believe the first one only could not connect again.
+        // These clients trust only the first certificate, so they could not have reconnected.
         chat.until_all_chat(3).await?;
         anyhow::ensure!(uids(&cluster).await? == lives, "a node was restarted");
         let tally = chat.end().await?;

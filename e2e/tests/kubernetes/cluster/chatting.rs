@@ -1,4 +1,4 @@
-//! People chat while something happens: nothing lost, doubled or reordered.
+//! No message is lost, duplicated or reordered while the cluster is disturbed.
 
 use std::time::Instant;
 
@@ -12,10 +12,10 @@ use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
-/// Messages that everybody sends and gets before and after something happens.
+/// Messages that each user sends and receives before and after a disturbance.
 const SOME: usize = 10;
 
-/// People of that chat at the cluster's Service, as clients find it.
+/// Starts a chat through the cluster's client Service.
 async fn chat_at_the_service(cluster: &Cluster, plan: &Plan) -> anyhow::Result<Chat> {
     let server = cluster.service().await?;
     let mut chat = Chat::start(plan, |_| server.clone()).await?;
@@ -23,7 +23,7 @@ async fn chat_at_the_service(cluster: &Cluster, plan: &Plan) -> anyhow::Result<C
     Ok(chat)
 }
 
-/// The end of a chat in which everything had to be acknowledged.
+/// Ends a chat in which every message must have been acknowledged.
 async fn end(what: &str, mut chat: Chat) -> anyhow::Result<Tally> {
     chat.until_all_chat(SOME).await?;
     let tally = chat.end().await?;
@@ -37,7 +37,7 @@ async fn end(what: &str, mut chat: Chat) -> anyhow::Result<Tally> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_people_on_different_nodes_chat_in_order() -> anyhow::Result<()> {
+async fn full_messages_across_nodes_arrive_in_order() -> anyhow::Result<()> {
     Sandbox::run("chat", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let nodes: Vec<Server> = [
@@ -46,7 +46,7 @@ async fn full_people_on_different_nodes_chat_in_order() -> anyhow::Result<()> {
             cluster.node(2).await?,
         ]
         .into();
-        // Each pair on two nodes, all pairs of nodes.
+        // Each pair spans two nodes, and every combination of nodes occurs.
         let plan = Plan {
             pairs: 6,
             // A slow node must not count as a broken connection below.
@@ -118,7 +118,7 @@ async fn full_nothing_is_lost_while_a_database_is_split() -> anyhow::Result<()> 
     .await
 }
 
-/// A database on the same server, its Secret, and its entry in the spec.
+/// Creates a database on the same server, its Secret, and its entry in the spec.
 async fn declare_third_database(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
     let server = "postgres://tim:timcluster@127.0.0.1/postgres";
     let create = [
@@ -185,7 +185,7 @@ fn is_restarted(pod: &Pod) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_nothing_is_lost_when_a_node_stands_still_and_wakes() -> anyhow::Result<()> {
+async fn full_nothing_is_lost_when_a_node_is_frozen_and_resumed() -> anyhow::Result<()> {
     Sandbox::run("stop", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let mut chat = chat_at_the_service(&cluster, &Plan::named("stop")).await?;
@@ -193,7 +193,7 @@ async fn full_nothing_is_lost_when_a_node_stands_still_and_wakes() -> anyhow::Re
             .surroundings
             .signal("STOP", &sandbox.namespace, "chat-1")
             .await?;
-        // Those who were connected there find another node; the cluster is degraded meanwhile.
+        // Its clients fail over to other nodes, and the cluster is degraded meanwhile.
         cluster.until_condition("Ready", "False", "").await?;
         chat.until_all_chat(SOME).await?;
         sandbox

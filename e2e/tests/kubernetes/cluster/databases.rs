@@ -1,4 +1,5 @@
-//! Databases that are missing, wrong, away, or somebody else's: a condition with a code, that heals.
+//! A database that is missing, misconfigured, down or bound to another cluster sets a condition with a code, which
+//! clears once it is fixed.
 
 use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -10,7 +11,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, repository_root};
 
-/// The same code in condition, Event, log and reference: the condition has been seen already.
+/// Checks that a code that was seen in a condition also appears in an Event, the log and the reference.
 pub(crate) async fn spoken_everywhere(cluster: &Cluster, code: &str) -> anyhow::Result<()> {
     let events = cluster.until_event(code).await?;
     let mut reasons: Vec<(Option<&str>, Option<&str>)> = events
@@ -38,7 +39,7 @@ pub(crate) async fn spoken_everywhere(cluster: &Cluster, code: &str) -> anyhow::
     Ok(())
 }
 
-/// PostgreSQL of the example, running.
+/// Starts the example's PostgreSQL.
 async fn postgresql(sandbox: &Sandbox) -> anyhow::Result<()> {
     sandbox.apply_file("examples/postgresql.yaml").await?;
     until_there(
@@ -58,7 +59,7 @@ async fn set_dsn(sandbox: &Sandbox, secret: &str, dsn: &str) -> anyhow::Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()> {
+async fn full_missing_secret_is_reported_until_created() -> anyhow::Result<()> {
     Sandbox::run("secret", async |sandbox| {
         sandbox.apply_file("examples/chat.yaml").await?;
         let cluster = Cluster::of(sandbox, "chat");
@@ -85,7 +86,7 @@ async fn full_a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> anyhow::Result<()> {
+async fn full_wrong_dsn_is_reported_without_password_until_fixed() -> anyhow::Result<()> {
     Sandbox::run("dsn", async |sandbox| {
         postgresql(sandbox).await?;
         set_dsn(
@@ -106,7 +107,7 @@ async fn full_a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> a
         anyhow::ensure!(!condition.message.contains("canary"), "{condition:?}");
         spoken_everywhere(&cluster, "TIM-S101").await?;
 
-        // The scheme is right now, the password wrong: the database says so, through the nodes.
+        // With a valid scheme and a wrong password, the nodes report the database's error.
         set_dsn(
             sandbox,
             "chat-d1",
@@ -172,7 +173,7 @@ async fn full_a_database_of_another_cluster_is_refused_and_left_as_it_is() -> an
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Result<()> {
+async fn full_database_outage_loses_nothing() -> anyhow::Result<()> {
     Sandbox::run("away", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -203,7 +204,7 @@ async fn full_a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow
         cluster.until_serving(3).await?;
         chat.until_all_chat(5).await?;
         let tally = chat.end().await?;
-        // What could not be stored was refused as busy; nothing else.
+        // The only permitted refusal is the database error.
         anyhow::ensure!(
             tally.refused.iter().all(|reason| reason.starts_with("5103")),
             "{tally:?}"

@@ -1,4 +1,4 @@
-//! What is left of a cluster when it is deleted: what the spec retains, and nothing else.
+//! Deleting a cluster leaves only what the spec retains.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,15 +9,15 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until;
 use tim_test_support::Progress;
 
-/// Kinds that the operator, or Kubernetes for it, makes objects of.
+/// The kinds that the operator creates, directly or through Kubernetes.
 const KINDS: &str = "timclusters,timrepartitions,statefulsets,controllerrevisions,pods,services,endpointslices,configmaps,secrets,\
                      serviceaccounts,persistentvolumeclaims,poddisruptionbudgets,networkpolicies";
-/// Has `kubectl get` name only what belongs to something else.
+/// Makes `kubectl get` list only objects that have an owner.
 const OWNED: &str = "--output=go-template={{range .items}}{{if .metadata.ownerReferences}}{{.kind}}/{{.metadata.name}} {{end}}{{end}}";
-/// Between looks at what is left.
+/// Poll interval.
 const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
-/// All objects of a sandbox, but those that Kubernetes puts into every namespace.
+/// Returns a sandbox's objects, except those that Kubernetes creates in every namespace.
 async fn objects(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> {
     let names = sandbox.kubectl(&["get", KINDS, "--output=name"]).await?;
     let of_kubernetes = ["configmap/kube-root-ca.crt", "serviceaccount/default"];
@@ -28,7 +28,8 @@ async fn objects(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> {
         .collect())
 }
 
-/// Makes the minimal cluster with a NetworkPolicy and that retention, deletes it, gives what is left.
+/// Creates the minimal cluster with a NetworkPolicy and that retention policy, deletes it, and returns the remaining
+/// objects.
 async fn left_by(sandbox: &Sandbox, retain: &str) -> anyhow::Result<BTreeSet<String>> {
     let yaml = format!(
         "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {{name: minimal}}\nspec:\n  \
@@ -48,8 +49,7 @@ async fn left_by(sandbox: &Sandbox, retain: &str) -> anyhow::Result<BTreeSet<Str
     objects_at_rest(sandbox).await
 }
 
-/// What is left once Kubernetes has collected everything that has an owner: that goes within moments of the owner, object by
-/// object.
+/// Returns the remaining objects once the garbage collector has deleted all that have an owner.
 async fn objects_at_rest(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> {
     let mut progress = Progress::start();
     loop {
@@ -72,7 +72,7 @@ async fn full_deletion_leaves_the_volume_and_the_storage_key() -> anyhow::Result
         let left = left_by(sandbox, "Retain").await?;
         let wanted = ["persistentvolumeclaim/data-minimal-0", "secret/minimal-storage"];
         anyhow::ensure!(left == wanted.map(str::to_owned).into(), "{left:?}");
-        // And with them the same cluster comes back.
+        // The same cluster can be recreated from them.
         sandbox.apply_file("examples/01-minimal.yaml").await?;
         Cluster::of(sandbox, "minimal").until_serving(1).await?;
         Ok(())

@@ -17,7 +17,7 @@ use tim_e2e::kubernetes::progress::while_progressing;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
-/// Nothing announces that a record has been published or that a node has read a key.
+/// The publication of a record and the reload of a key cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Registers an account, joins the network and logs in as the new address.

@@ -1,4 +1,4 @@
-//! From apply to serving, other sizes, other images.
+//! A cluster's lifecycle: creation, scaling, and changes of image and configuration.
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ async fn full_three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow:
     Sandbox::run("ready", async |sandbox| {
         let begin = Instant::now();
         let cluster = Cluster::of_the_examples(sandbox).await?;
-        // The nodes come up while PostgreSQL still starts; what they said of it then is in the status for a moment more.
+        // The nodes start before PostgreSQL is ready, and their errors stay in the status briefly.
         cluster.until_condition("Ready", "True", "").await?;
         eprintln!(
             "figure: kubectl apply to three Ready nodes, PostgreSQL included: {:.1} s",
@@ -64,7 +64,7 @@ async fn full_three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow:
     .await
 }
 
-/// As docs/how-to/administer.md says it.
+/// Follows docs/how-to/administer.md.
 async fn the_token_of_the_secret_lets_an_administrator_in(
     sandbox: &Sandbox,
     cluster: &Cluster,
@@ -136,7 +136,7 @@ async fn full_the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
+async fn full_scale_subresource_reads_and_writes_replicas() -> anyhow::Result<()> {
     Sandbox::run("scale", async |sandbox| {
         sandbox.apply_file("examples/01-minimal.yaml").await?;
         let cluster = Cluster::of(sandbox, "minimal");
@@ -150,7 +150,7 @@ async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
             scale["spec"]["replicas"] == 1 && scale["status"]["replicas"] == 1,
             "{scale}"
         );
-        // What an autoscaler finds its pods by.
+        // An autoscaler finds the pods by this selector.
         let selector = scale["status"]["selector"]
             .as_str()
             .context("no selector")?
@@ -159,7 +159,7 @@ async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
             .kubectl(&["get", "pods", "--output=name", "--selector", &selector])
             .await?;
         anyhow::ensure!(pods.trim() == "pod/minimal-0", "{pods}");
-        // The rule on SQLite holds on this way too.
+        // The SQLite rule also applies through the scale subresource.
         let refused = sandbox
             .kubectl(&["scale", "timcluster/minimal", "--replicas=2"])
             .await;
@@ -218,7 +218,7 @@ async fn sandbox_delete_cluster(sandbox: &Sandbox) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> anyhow::Result<()> {
+async fn full_bad_image_stops_rollout_until_corrected() -> anyhow::Result<()> {
     Sandbox::run("image", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -270,7 +270,7 @@ async fn full_a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow:
         )
         .await?;
 
-        // A mistake is said before any node restarts.
+        // A mistake is reported before any node restarts.
         cluster
             .patch(json!({"config": {"inline": {"storage": {"connection_max": 4}}}}))
             .await?;
@@ -284,7 +284,7 @@ async fn full_a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow:
         let fixed =
             json!({"config": {"inline": {"storage": {"connection_max": null, "connections_max": 4}}}});
         let generation = cluster.patch(fixed).await?.metadata.generation;
-        // Never less than two of three while they are replaced.
+        // At least two of the three nodes must serve throughout.
         let mut fewest = 3;
         until_there(&cluster.api, "chat", "three new nodes", |object| {
             let ready = object
@@ -318,7 +318,7 @@ pub(super) async fn uids(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> anyhow::Result<()> {
+async fn full_scale_in_deletes_volumes_if_spec_says_so() -> anyhow::Result<()> {
     Sandbox::run("volumes", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {retain: {whenScaled: Delete}}\n";
         sandbox.apply(yaml).await?;
@@ -335,7 +335,7 @@ async fn full_volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_more_storage_in_the_spec_asks_for_larger_volumes() -> anyhow::Result<()> {
+async fn full_more_storage_expands_volumes() -> anyhow::Result<()> {
     Sandbox::run("grow-volume", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {size: 1Gi}\n";
         sandbox.apply(yaml).await?;

@@ -1,4 +1,4 @@
-//! TimClusters, each in a namespace of its own; several at once.
+//! Scenarios that each use their own namespace, and so run concurrently.
 
 mod autoscaling;
 mod certificates;

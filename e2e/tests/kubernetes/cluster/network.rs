@@ -1,4 +1,4 @@
-//! Who may reach whom, computed from the policies that the API server holds.
+//! Reachability, computed from the live NetworkPolicies.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use tim_e2e::kubernetes::reachability::{End, is_allowed};
 use tim_e2e::kubernetes::surroundings::OPERATOR_NAMESPACE;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
-/// A pod of the cluster as one end of a connection.
+/// Returns a pod as one end of a connection.
 async fn end_of(sandbox: &Sandbox, namespace: &str, selector: &str) -> anyhow::Result<End> {
     let client = sandbox.surroundings.client.clone();
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
@@ -50,7 +50,7 @@ fn stranger(namespace: &str, label: (&str, &str)) -> End {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_only_those_whom_the_spec_names_may_reach_the_nodes() -> anyhow::Result<()> {
+async fn full_network_policy_admits_only_listed_sources() -> anyhow::Result<()> {
     Sandbox::run("policy", async |sandbox| {
         let cluster = Cluster::of(sandbox, "minimal");
         let spec = json!({"networkPolicy": {"enabled": true, "clientFrom": [{"podSelector": {"matchLabels": {"role": "web"}}}]}});
@@ -93,7 +93,7 @@ async fn full_only_those_whom_the_spec_names_may_reach_the_nodes() -> anyhow::Re
             anyhow::ensure!(is_allowed(&policies, &node, to, protocol, port), "a node may not reach {what}");
         }
 
-        // Not asked for any more: gone. A choice of clients without a policy would be refused.
+        // Disabling the policy deletes it. `clientFrom` must be cleared too, because it requires a policy.
         cluster
             .patch(json!({"networkPolicy": {"enabled": false, "clientFrom": null}}))
             .await?;

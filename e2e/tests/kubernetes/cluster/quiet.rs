@@ -9,14 +9,14 @@ use tim_e2e::kubernetes::command::{expect, kubectl};
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
-/// How long nothing may be written.
+/// The observation period, in which nothing may be written.
 const QUIET: Duration = Duration::from_secs(60);
 /// Reads allowed in that time: one late refresh of the cache. Polling would take six.
 const READS_MAX: usize = 25;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
+async fn full_a_settled_operator_writes_nothing_under_chat() -> anyhow::Result<()> {
     Sandbox::run("quiet", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -48,7 +48,7 @@ async fn full_a_settled_operator_writes_nothing_in_a_minute_while_people_chat() 
         };
         let (written, read) = (requests(true).await?, requests(false).await?);
         anyhow::ensure!(!written.is_empty(), "the audit log shows nothing of the operator");
-        // Time is what is measured here: nothing else ends this wait.
+        // The test measures a fixed period, so it must sleep.
         tokio::time::sleep(QUIET).await;
         let news = requests(true).await?[written.len()..].join("\n");
         anyhow::ensure!(news.is_empty(), "written:\n{news}");

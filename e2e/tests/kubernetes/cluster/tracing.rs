@@ -11,7 +11,7 @@ use tim_e2e::kubernetes::signals::{Signals, Span, read};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_test_support::Progress;
 
-/// What a trace of a delivered message holds, in the order of its beginnings.
+/// The spans in the trace of a delivered message, in order of their start.
 const STAGES: [&str; 5] = [
     "tim.frame message",
     "tim.home append",
@@ -19,7 +19,7 @@ const STAGES: [&str; 5] = [
     "tim.presence lookup",
     "tim.deliver",
 ];
-/// Stages that make up the time to the acknowledgement may differ by so much from it.
+/// Permitted difference between the acknowledgement latency and the sum of its stages.
 const TOLERANCE_NANOS: u128 = 1_000_000;
 
 fn stage<'a>(spans: &[&'a Span], name: &str) -> Option<&'a Span> {
@@ -30,7 +30,7 @@ fn stage<'a>(spans: &[&'a Span], name: &str) -> Option<&'a Span> {
         .min_by_key(|span| span.start_nanos)
 }
 
-/// A trace with every stage, on at least two nodes of that namespace.
+/// Returns a trace that has every stage and spans at least two of `nodes`.
 fn complete<'a>(signals: &'a Signals, nodes: &BTreeSet<String>) -> Option<Vec<&'a Span>> {
     signals.traces().into_values().find(|spans| {
         let instances: BTreeSet<&str> = spans.iter().map(|span| span.instance.as_str()).collect();
@@ -50,7 +50,7 @@ async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation()
         let mut object: serde_json::Value = serde_yaml::from_str(&std::fs::read_to_string(
             tim_e2e::kubernetes::repository_root().join("examples/chat.yaml"),
         )?)?;
-        // A name of its own, so that its spans are told apart.
+        // A unique name, so that its spans can be identified.
         object["metadata"]["name"] = json!("traced");
         object["spec"]["telemetry"] = json!({"otlpEndpoint": endpoint});
         object["spec"]["config"] = json!({"inline": {"telemetry": {"trace_ratio": 1.0}}});
@@ -81,7 +81,7 @@ async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation()
             progress
                 .observe(&seen)
                 .with_context(|| format!("no complete trace: {seen}"))?;
-            // A file tells nobody when it grows.
+            // The collector's file must be polled.
             tokio::time::sleep(Duration::from_millis(500)).await;
         };
         check(&complete(&signals, &names).context("the trace that was just seen")?)
@@ -99,8 +99,8 @@ fn seen(signals: &Signals, nodes: &BTreeSet<String>) -> String {
     format!("these nodes have the spans {names:?}")
 }
 
-/// Every span hangs under another one of the trace, begins in the order of the stages, and the stages up to the commit fill
-/// the time to the acknowledgement.
+/// Checks that every span's parent is in the trace, that spans start in stage order, and that the stages up to the
+/// commit add up to the acknowledgement latency.
 fn check(spans: &[&Span]) -> anyhow::Result<()> {
     let ids: BTreeSet<&str> = spans.iter().map(|span| span.id.as_str()).collect();
     let roots: Vec<&str> = spans
