@@ -3,7 +3,7 @@
 use crate::{JsonWebTokens, LoadError, LoginCallback, UserDatabase, Users};
 use serde::{Deserialize, Serialize};
 
-/// Section `[accounts]`: how account ids come from login names.
+/// Section `[accounts]`: account IDs and authentication.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -73,7 +73,7 @@ pub enum AccountIds {
     Names,
 }
 
-/// Section `[accounts.passwords]`: argon2id, off the I/O threads.
+/// Section `[accounts.passwords]`: argon2id hashing, which runs off the I/O threads.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]

@@ -1,4 +1,4 @@
-//! Administrators: who may call the API on the admin listener, and as what.
+//! Credentials and roles for the admin APIs.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -8,11 +8,11 @@ use std::path::PathBuf;
 const SHA256_DIGITS: usize = 64;
 /// Longest name of a token or console user.
 const NAME_BYTES_MAX: usize = 64;
-/// Most tokens, and most console users: each call looks at all of them.
+/// Maximum tokens, and maximum console users, because each call checks all of them.
 const ENTRIES_MAX: u64 = 1_000;
-/// What tokens begin with, so that scanners for secrets know one.
+/// The prefix of generated tokens, by which secret scanners recognise them.
 pub const ADMIN_TOKEN_PREFIX: &str = "tim-admin-";
-/// Who calls with the token of `admin.first_token_file`.
+/// The caller name of the token in `admin.first_token_file`.
 pub const FIRST_ADMINISTRATOR: &str = "administrator";
 
 /// Permissions of a token. Each role includes the preceding ones.
@@ -29,7 +29,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// As it is written.
+    /// Returns the role's name in the configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -157,10 +157,10 @@ impl Admin {
 }
 
 impl Administrators {
-    /// Reads the text of `admin.tokens_file`; `place` names it in errors.
+    /// Parses the text of `admin.tokens_file`. `place` names the file in errors.
     ///
     /// # Errors
-    /// What is wrong with it: not TOML (`TIM-C103`), an unknown key (`TIM-C101`), a value outside its valid set (`TIM-C102`).
+    /// Invalid TOML (`TIM-C103`), an unknown key (`TIM-C101`), or a value outside its valid set (`TIM-C102`).
     pub fn parse(text: &str, place: &str) -> Result<Self, LoadError> {
         let read: Self = toml::from_str(text).map_err(|error| LoadError::toml(place, text, &error))?;
         read.validate(&format!("{place}: "))?;
@@ -192,8 +192,8 @@ impl Administrators {
     }
 }
 
-/// Whether a token or console user may be called that. Names get into logs: short, and nothing that could be taken for
-/// another field.
+/// Returns whether `name` is valid for a token or console user. Names are logged, so they must be short and impossible
+/// to mistake for another field.
 pub fn is_administrator_name(name: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(fits)
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place() {
+    fn invalid_credentials_are_reported_with_their_place() {
         let hash = "ab".repeat(32);
         let token = |more: &str| format!("[[tokens]]\nrole = \"read\"\n{more}");
         let unknown = refused(&token(&format!(

@@ -1,4 +1,4 @@
-//! Leaving without loss.
+//! Graceful shutdown.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};

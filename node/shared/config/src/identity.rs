@@ -1,4 +1,4 @@
-//! Who the node is.
+//! The node's identity.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,7 @@ impl Default for Identity {
 }
 
 impl Identity {
-    /// Longest node name and cluster id: both become part of certificates and DNS names.
+    /// Maximum length of the node name and the cluster ID, which become part of certificates and DNS names.
     const NAME_CHARACTERS_MAX: usize = 128;
 
     pub(crate) fn validate(&self) -> Result<(), LoadError> {

@@ -1,4 +1,4 @@
-//! Logins with tokens of another user system.
+//! Login with JSON Web Tokens from an external issuer.
 
 use crate::{AccountIds, LoadError};
 use serde::{Deserialize, Serialize};
@@ -148,7 +148,7 @@ impl JsonWebTokens {
             let valid = "http://HOST/… or https://HOST/…, without a user, a password or a fragment";
             return Err(LoadError::invalid("accounts.jwt.jwks_url", "…", valid));
         }
-        // A public key taken for a secret would let anybody sign.
+        // If a public key were used as an HMAC secret, anyone could sign tokens.
         let fits = |algorithm: &JwtAlgorithm| algorithm.is_symmetric() == secret;
         if self.algorithms.is_empty() || !self.algorithms.iter().all(fits) {
             let valid = match secret {

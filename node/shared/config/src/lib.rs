@@ -1,8 +1,9 @@
-//! The node's configuration: one typed tree, read from TOML files and the environment, checked before the first socket.
+//! The node's configuration: one typed tree, read from TOML files and the environment, and validated before any socket
+//! opens.
 //!
-//! Both substrates write it (the operator into a Secret, `tim up` into a file) and the node reads it, so the tree lives
-//! in a crate of its own. Later sources win: defaults, then each `--config` file in order, then variables
-//! `TIM_<SECTION>__<KEY>`. An unknown key is refused with its name and the nearest valid one ([`LoadError`]).
+//! The operator writes it into a Secret, `tim up` writes it into a file, and the node reads it, so it has its own
+//! crate. Later sources win: defaults, then each `--config` file in order, then the variables `TIM_<SECTION>__<KEY>`.
+//! An unknown key is rejected, with the most similar valid one as a hint ([`LoadError`]).
 
 mod accounts;
 mod admin;
@@ -172,7 +173,7 @@ impl NodeConfig {
         self.telemetry.validate()
     }
 
-    /// The effective configuration as TOML, secrets replaced by `<hidden>`.
+    /// Returns the effective configuration as TOML, with secrets replaced by `<hidden>`.
     ///
     /// # Errors
     /// None in practice: the tree is plain data. A failure of the serialiser is passed on.

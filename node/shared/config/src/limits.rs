@@ -158,7 +158,7 @@ impl Limits {
 
     fn validate_sizes(&self) -> Result<(), LoadError> {
         const MOST: u64 = u32::MAX as u64;
-        /// What fits into a message between nodes, and below any length that a short frame could seem to announce.
+        /// Fits into a message between nodes, and is below any length that a short-form frame could appear to announce.
         const BIG_DATA_MOST: u64 = 8 << 20;
         LoadError::in_range(
             "limits.big_data_bytes_max",
@@ -170,13 +170,13 @@ impl Limits {
             ("limits.unauthenticated_max", self.unauthenticated_max, 1),
             ("limits.frame_bytes_max", self.frame_bytes_max, 1_024),
             ("limits.login_frame_bytes_max", self.login_frame_bytes_max, 1_024),
-            // Batches and pages of messages are made for it.
+            // Batches and pages of messages are sized for this minimum.
             ("limits.atim_frame_bytes_max", self.atim_frame_bytes_max, 8_192),
             ("limits.atim_field_bytes_max", self.atim_field_bytes_max, 1_024),
             (
                 "limits.inbound_bytes_per_node_max",
                 self.inbound_bytes_per_node_max,
-                // One frame and what it is put together from have to fit.
+                // One frame and the big data that is assembled from it must both fit.
                 u64::from(self.frame_bytes_max) + u64::from(self.big_data_bytes_max),
             ),
             (

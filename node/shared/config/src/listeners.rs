@@ -1,4 +1,4 @@
-//! Where the node listens, and where others reach it.
+//! Listen addresses and advertised addresses.
 
 use crate::{ForwardedHeader, ListenerName, LoadError, TrustedProxy};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct Listener {
     pub key_file: PathBuf,
 }
 
-/// The files of a certificate that somebody else has issued for a listener.
+/// The files of an externally issued certificate for a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CertificateFiles<'a> {
     /// The certificate with its chain.
@@ -40,7 +40,7 @@ impl<'a> CertificateFiles<'a> {
 }
 
 impl Listener {
-    /// The listener at that address, without TLS.
+    /// Returns a listener at `address` without TLS.
     pub fn plain(address: SocketAddr) -> Self {
         Self {
             address,
@@ -50,7 +50,7 @@ impl Listener {
         }
     }
 
-    /// The files of its certificate; none: it shows the node's own.
+    /// Returns its certificate files, or `None` if it uses the node certificate.
     pub fn certificate(&self) -> Option<CertificateFiles<'_>> {
         CertificateFiles::of(&self.certificate_file, &self.key_file)
     }
@@ -93,7 +93,7 @@ impl Default for ServerApi {
 }
 
 impl ServerApi {
-    /// The files of its certificate; none: it shows the node's own.
+    /// Returns its certificate files, or `None` if it uses the node certificate.
     pub fn certificate(&self) -> Option<CertificateFiles<'_>> {
         CertificateFiles::of(&self.certificate_file, &self.key_file)
     }
@@ -210,7 +210,8 @@ impl Listeners {
         Err(LoadError::invalid("listeners.trusted_proxies", "", &valid))
     }
 
-    /// A certificate has a key, and a listener that shows it: whoever names one does not mean to speak in the clear.
+    /// A certificate needs a key, and a listener with TLS enabled: configuring one shows that plain text is not
+    /// intended.
     fn validate_certificates(&self) -> Result<(), LoadError> {
         let (client, admin, server_api) = (&self.client, &self.admin, &self.server_api);
         for (section, tls, certificate, key) in [

@@ -1,4 +1,4 @@
-//! Reading the tree from files and environment, and saying what is wrong with it.
+//! Loads the configuration from files and the environment, and reports its errors.
 
 mod variables;
 
@@ -25,7 +25,7 @@ pub fn environment_prefix() -> &'static str {
     "TIM_"
 }
 
-/// A configuration that cannot be used. Nothing was started; it will not change by itself.
+/// An invalid configuration. Nothing was started, and a retry fails again.
 #[derive(Debug, thiserror::Error)]
 #[error("{report}")]
 pub struct LoadError {
@@ -33,7 +33,7 @@ pub struct LoadError {
 }
 
 impl LoadError {
-    /// The catalogue's cause with what was observed.
+    /// Returns the catalogue's cause and the details.
     pub fn report(&self) -> &Report {
         &self.report
     }
@@ -97,21 +97,21 @@ impl LoadError {
     }
 }
 
-/// Reads, merges and checks the configuration. `environment` is the process environment, or a test's.
+/// Reads, merges and validates the configuration. `environment` is the process environment, or a test's.
 ///
 /// # Errors
-/// An unreadable file (`TIM-C103`), an unknown key with its nearest valid one (`TIM-C101`), a value of the wrong form
-/// (`TIM-C102`), or what [`NodeConfig::validate`] finds.
+/// An unreadable file (`TIM-C103`), an unknown key with the most similar valid one (`TIM-C101`), a value of the wrong
+/// type (`TIM-C102`), or an error of [`NodeConfig::validate`].
 pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let config = merge(files, environment)?;
     config.validate()?;
     Ok(config)
 }
 
-/// As [`load`], without the checks of values; for tools that complete a configuration before they check it.
+/// As [`load`], without validation, for tools that complete a configuration first.
 ///
 /// # Errors
-/// As [`load`], but for values outside their valid set.
+/// As [`load`], except for values outside their valid set.
 pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let mut figment = Figment::from(Serialized::defaults(NodeConfig::default()));
     let variables = read_variables(environment, &figment);
@@ -173,7 +173,7 @@ struct Variable<'a> {
     value: Value,
 }
 
-/// Turns `TIM_STORAGE__CONNECTIONS_MAX=4` into `storage.connections_max = 4`; names without `__` are not ours.
+/// Turns `TIM_STORAGE__CONNECTIONS_MAX=4` into `storage.connections_max = 4`. Names without `__` are ignored.
 fn read_variables<'a>(environment: &'a BTreeMap<String, String>, defaults: &Figment) -> Vec<Variable<'a>> {
     let mut found = Vec::new();
     for (name, value) in environment {

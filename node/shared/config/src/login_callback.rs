@@ -1,4 +1,4 @@
-//! A look at every login by somebody outside.
+//! The external endpoint that authorises each login.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_one_and_limits_are_limits() {
+    fn url_and_limits_are_validated() {
         let with = |url: &str, requests_max| LoginCallback {
             url: url.to_owned(),
             requests_max,

@@ -1,4 +1,4 @@
-//! How a node finds the others and notices their end.
+//! Peer discovery and failure detection.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};

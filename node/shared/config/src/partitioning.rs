@@ -1,4 +1,4 @@
-//! The layout that a new cluster begins with; an existing one keeps its map.
+//! The initial slot layout of a new cluster. An existing cluster keeps its partition map.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub struct Partitioning {
 }
 
 impl Partitioning {
-    /// The ranges to begin with, ordered by lower bound.
+    /// Returns the initial ranges, ordered by lower bound.
     pub fn ranges(&self, databases: &[String]) -> Vec<RangeStart> {
         if self.layout.is_empty() {
             let count = u32::try_from(databases.len()).unwrap_or(1).max(1);

@@ -13,7 +13,7 @@ pub struct Key {
     pub kind: String,
     /// Default in TOML form; empty where a key has none.
     pub default: String,
-    /// What it is for.
+    /// Its description.
     pub description: String,
 }
 
@@ -22,13 +22,13 @@ pub struct Key {
 pub struct Section {
     /// Name as in `[sessions]`.
     pub name: String,
-    /// What the section is about.
+    /// Its description.
     pub description: String,
     /// Its keys in order of declaration.
     pub keys: Vec<Key>,
 }
 
-/// The whole tree by sections.
+/// Returns all sections with their keys.
 pub fn sections() -> Vec<Section> {
     let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
     let schema = Value::from(settings.into_generator().into_root_schema_for::<NodeConfig>());

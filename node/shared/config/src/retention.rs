@@ -1,9 +1,9 @@
-//! For how long messages are kept.
+//! Message retention.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Longest time that can be said, in seconds: a hundred years.
+/// The maximum retention period in seconds: a hundred years.
 const SECONDS_MAX: u64 = 3_155_760_000;
 
 /// Section `[storage.retention]`: automatic message deletion, disabled by default.
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_goes_by_default_and_times_are_bounded() {
+    fn retention_is_off_by_default_and_periods_are_bounded() {
         let default = Retention::default();
         assert_eq!(
             (default.direct_seconds, default.entries_per_conversation_max),

@@ -1,4 +1,4 @@
-//! Who may add an account to a room.
+//! Invitations to rooms.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};

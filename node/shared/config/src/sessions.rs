@@ -1,4 +1,4 @@
-//! Connections of clients.
+//! Client sessions.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -77,7 +77,7 @@ pub enum Cursors {
     PerDevice,
 }
 
-/// All but those without which there is no session: confirmation, ping and login.
+/// All commands except confirmation, ping and login, which every session needs.
 const COMMANDS_THAT_MAY_BE_OFF: [u8; 17] =
     [14, 15, 17, 19, 21, 22, 41, 42, 90, 91, 92, 93, 94, 95, 96, 97, 98];
 

@@ -40,11 +40,11 @@ impl Default for Storage {
     }
 }
 
-/// What all nodes together open by default. PostgreSQL allows 100 connections by default, and others need some too.
+/// The default total of connections from all nodes. PostgreSQL allows 100 by default, and other clients need some too.
 const CLUSTER_CONNECTIONS: usize = 90;
 
 impl Storage {
-    /// Returns the size of a node's pool for each database, in a cluster of so many nodes.
+    /// Returns the size of a node's pool for each database, in a cluster of `nodes` nodes.
     #[must_use]
     pub fn connections_per_node(&self, nodes: usize) -> u32 {
         match self.connections_max {

@@ -157,7 +157,7 @@ fn values_outside_their_range_are_named_with_the_valid_set() {
 }
 
 #[test]
-fn what_every_session_needs_cannot_be_switched_off() {
+fn essential_commands_cannot_be_disabled() {
     let (_folder, files) = file(&format!("{SMALL}[sessions]\ncommands_off = [22, 94]\n"));
     let config = load(&files, &BTreeMap::new()).unwrap();
     assert_eq!(config.sessions.commands_off, [22, 94]);
@@ -185,7 +185,7 @@ fn ids_have_one_seed_and_one_form() {
 }
 
 #[test]
-fn a_certificate_of_a_listener_has_a_key_and_is_shown() {
+fn listener_certificate_needs_a_key_and_tls() {
     let client = |text: &str| format!("{SMALL}[listeners.client]\naddress = \"0.0.0.0:5080\"\n{text}\n");
     let (_folder, files) = file(&client(
         "tls = true\ncertificate_file = \"/c/tls.crt\"\nkey_file = \"/c/tls.key\"",

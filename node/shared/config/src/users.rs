@@ -1,4 +1,4 @@
-//! Whose the users are: the cluster's own, anybody, or those of a database of yours.
+//! The source of users: built-in accounts, any name, or an external user database.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -149,7 +149,7 @@ impl UserDatabase {
         Ok(())
     }
 
-    /// Rooms that an account is shown and cannot use, or the other way round, help nobody.
+    /// The two queries must be set together, or an account's room list and the rooms' member lists would disagree.
     fn validate_rooms(&self) -> Result<(), LoadError> {
         let key = match (self.rooms.is_empty(), self.room_members.is_empty()) {
             (true, false) => "accounts.database.rooms",
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn rooms_are_said_by_two_statements_or_by_none() {
+    fn room_queries_must_be_set_together() {
         let both = UserDatabase {
             rooms: "SELECT room FROM members WHERE person = ?".to_owned(),
             room_members: "SELECT person FROM members WHERE room = ?".to_owned(),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_have_the_parameters_that_they_are_given() {
+    fn queries_must_have_the_right_number_of_parameters() {
         assert!(database().validate(Users::Database).is_ok());
         let wrong = UserDatabase {
             may_message: "SELECT 1 FROM friends WHERE one = ?".to_owned(),

@@ -1,4 +1,4 @@
-//! Webhooks: who outside is told what happens.
+//! Event delivery to webhook endpoints.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -85,7 +85,7 @@ impl Webhooks {
         ] {
             if !url.is_empty() && !is_address(url) {
                 let valid = "http://HOST/… or https://HOST/…, without a user, a password or a fragment";
-                // Whoever wrote a password into it must not find it in the log.
+                // The value may hold a password, which must not reach the log.
                 return Err(LoadError::invalid(key, "…", valid));
             }
         }
@@ -101,7 +101,7 @@ impl Webhooks {
     }
 }
 
-/// An address as it may be told: without user, password, query and fragment, which may hold secrets.
+/// Returns a URL without its user, password, query and fragment, which may hold secrets.
 #[must_use]
 pub fn shown_address(url: &str) -> String {
     let (scheme, rest) = url
@@ -109,7 +109,7 @@ pub fn shown_address(url: &str) -> String {
         .map_or(("", url), |(scheme, rest)| (scheme, rest));
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
-    // A password that was not encoded may hold any of these; the last `@` ends it.
+    // An unencoded password may contain any of these. The last `@` ends it.
     let (authority, path) = match rest.rfind('@') {
         Some(at) if at >= end => ("…", ""),
         _ => (authority.rsplit('@').next().unwrap_or_default(), path),
@@ -121,7 +121,7 @@ pub fn shown_address(url: &str) -> String {
     }
 }
 
-/// Whether requests can be sent there.
+/// Returns whether `url` is a usable endpoint URL.
 pub(crate) fn is_address(url: &str) -> bool {
     let rest = url
         .strip_prefix("https://")
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_told_without_its_secrets() {
+    fn shown_url_omits_secrets() {
         for (url, shown) in [
             (
                 "https://example.org:8443/auth?key=hidden",
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_needs_a_secret_and_holds_none() {
+    fn url_needs_a_signing_secret_and_no_password() {
         let mut webhooks = Webhooks {
             url: "https://example.org:8443/hook?of=chat".to_owned(),
             ..Webhooks::default()
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn without_addresses_nothing_is_needed() {
+    fn no_secret_is_needed_without_a_url() {
         assert!(Webhooks::default().validate().is_ok());
         let few = Webhooks {
             waiting_max: 3,
