@@ -10,7 +10,7 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
-/// The most fields in a message, including nested ones.
+/// Maximum fields in a message, including nested ones.
 pub const FIELDS_MAX: usize = 100_000;
 
 /// The fields of a message that are messages themselves, by number.

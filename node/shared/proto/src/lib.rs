@@ -1,10 +1,11 @@
-//! gRPC messages between nodes and from the operator to a node.
+//! The gRPC messages and services of a node.
 //!
-//! Three packages: [`border`] is spoken between data centres; [`peer`] is spoken by nodes among themselves, and only after
-//! `Link.Handshake` has passed on a connection; [`control`] is what an operator or a
-//! supervisor may ask of one node. Both are documented in `proto/`, which is the contract:
-//! fields are only added. The version that a handshake negotiates is the highest feature level
-//! that both nodes support.
+//! [`peer`] is used between the nodes of a cluster, once `Link.Handshake` has passed on a connection. [`border`] is
+//! used between data centres, and [`federation`] between the clusters of a network. [`control`] is the API that an
+//! operator or a supervisor calls on one node.
+//!
+//! The files in `proto/` document them and are the contract: fields are only added. The version that a handshake
+//! negotiates is the highest feature level that both nodes support.
 
 pub mod bounded;
 
