@@ -1,5 +1,5 @@
-//! A chat in a terminal: `cargo run -p tim-client --example chat -- ws://localhost:5080 alice secret`,
-//! then lines of the form `ACCOUNT-ID text`. The first line printed is one's own account id.
+//! A terminal chat. Run `cargo run -p tim-client --example chat -- ws://localhost:5080 alice secret`, and then type
+//! lines of the form `ACCOUNT-ID text`. The first line of output is the user's own account ID.
 #![allow(clippy::print_stdout, reason = "the terminal is its user interface")]
 
 use anyhow::Context as _;
@@ -15,7 +15,7 @@ async fn main() -> anyhow::Result<()> {
     };
     let server = Server::at([address.parse()?]);
     let credentials = Credentials::password(name, password, "");
-    // Fails with 4101 when the account is there already, which is as good.
+    // Fails with 4101 if the account exists, which is fine.
     let _ = tim_client::register(&server, &credentials, Encoding::Thrift).await;
     let (client, mut events) = Client::connect(Options::new(server, credentials)).await?;
     client.request_offline().await?;
@@ -49,7 +49,7 @@ async fn say(client: &Client, line: &str) {
     let Some((to, text)) = line.split_once(' ') else {
         return println!("ACCOUNT-ID text");
     };
-    // Only friends may write: asking again does no harm.
+    // Only friends may exchange messages. Repeating a friend request is harmless.
     if let Err(error) = client.send_text(to, text).await {
         println!("not sent: {error}");
         let _ = client.add_friend(to, "hello").await;

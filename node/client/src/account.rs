@@ -1,4 +1,4 @@
-//! The request/response channel: registering an account, and asking for a login token.
+//! The HTTP requests that register an account and issue a login token.
 
 use bytes::Bytes;
 use hyper::Method;
@@ -7,22 +7,21 @@ use tim_wire::{Command, Encoding, ErrorCode, ServerFrame, TimAck, Token, WireStr
 
 use crate::{AccountError, Address, Credentials, Rejection, Server, http};
 
-/// The path of the channel.
 const PATH: &str = "/tim2";
 
-/// A one-time login token in the forms the server gave it.
+/// A one-time login token, in the forms that the server returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuedToken {
-    /// As a number, from servers that serve clients of 2.0.
+    /// The numeric form, from servers that support tim 2.0 clients.
     pub number: Option<Token>,
-    /// As text, from servers of 2.1.
+    /// The text form, from tim 2.1 servers.
     pub text: Option<Token>,
 }
 
-/// Creates an account and gives its id.
+/// Creates an account, and returns its ID.
 ///
 /// # Errors
-/// [`AccountError::Refused`] with 4101 when the name is taken.
+/// [`AccountError::Refused`] with 4101 if the name is taken.
 pub async fn register(
     server: &Server,
     credentials: &Credentials,
@@ -35,10 +34,10 @@ pub async fn register(
     })
 }
 
-/// Asks for a one-time login token.
+/// Requests a one-time login token.
 ///
 /// # Errors
-/// [`AccountError::Refused`] with 4102 when the password is wrong.
+/// [`AccountError::Refused`] with 4102 if the password is wrong.
 pub async fn token(
     server: &Server,
     credentials: &Credentials,
@@ -51,10 +50,10 @@ pub async fn token(
     })
 }
 
-/// Registers an account unless there is one of that name. Whether the password is the account's the login tells.
+/// Registers an account unless the name is taken. It does not check an existing account's password; the login does.
 ///
 /// # Errors
-/// As [`register`], but not because the account exists.
+/// As [`register`], except that an existing account is not an error.
 pub async fn ensure_account(
     server: &Server,
     credentials: &Credentials,
@@ -66,7 +65,7 @@ pub async fn ensure_account(
     }
 }
 
-/// Asks the first address that can be reached.
+/// Sends a request to the first reachable address.
 async fn request(
     server: &Server,
     command: Command,

@@ -1,13 +1,13 @@
-//! Where a server listens.
+//! Server addresses.
 
 use std::fmt;
 use std::str::FromStr;
 
 use hyper::Uri;
 
-/// The path of the WebSocket when an address names none.
+/// The WebSocket path for an address without one.
 const DEFAULT_PATH: &str = "/tim";
-/// The port of a client listener when an address names none.
+/// The port for an address without one.
 const DEFAULT_PORT: u16 = 5080;
 
 /// The address of one client listener: `ws://host:port`, `wss://host:port`, or just `host:port`.
@@ -26,13 +26,13 @@ impl Address {
         self.tls
     }
 
-    /// Name or IP address; an IPv6 address without its brackets.
+    /// Returns the host name or IP address. An IPv6 address has no brackets.
     #[must_use]
     pub fn host(&self) -> &str {
         self.host.trim_start_matches('[').trim_end_matches(']')
     }
 
-    /// Port.
+    /// Returns the port.
     #[must_use]
     pub const fn port(&self) -> u16 {
         self.port
@@ -57,7 +57,7 @@ impl Address {
         &self.path
     }
 
-    /// What a page of this server would send as `Origin`; the reference server wants one.
+    /// Returns the `Origin` that a page of this server would send. Upstream tim requires one.
     pub(crate) fn origin(&self) -> String {
         format!(
             "{}://{}",
@@ -83,7 +83,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// A text that is not an address.
+/// The text is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid server address \"{text}\"; expected ws://host:port, wss://host:port or host:port")]
 pub struct AddressError {
@@ -113,7 +113,7 @@ impl FromStr for Address {
             .filter(|host| !host.is_empty())
             .ok_or_else(refused)?
             .to_owned();
-        // Nothing but a port may stand beside the host.
+        // Only a port may follow the host.
         let after_host = uri
             .authority()
             .and_then(|authority| authority.as_str().strip_prefix(&host));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_is_refused_by_name() {
+    fn invalid_address_is_named_in_the_error() {
         for text in [
             "",
             "ftp://a",

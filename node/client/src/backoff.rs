@@ -1,30 +1,30 @@
-//! When and where to try again. Pure: the caller waits, and brings the randomness.
+//! The reconnect schedule: when to retry, and at which address. The caller sleeps and supplies the randomness.
 
 use std::time::Duration;
 
 use crate::ReconnectPolicy;
 
-/// One attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Attempt {
-    /// From 1.
+    /// Starts at 1.
     pub(crate) number: u32,
-    /// Wait before it.
+    /// The delay before the attempt.
     pub(crate) wait: Duration,
     /// Index of the address.
     pub(crate) address: usize,
 }
 
-/// The attempts of one break.
+/// The reconnect attempts after one disconnect.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     policy: ReconnectPolicy,
     addresses: usize,
-    /// Where the connection was.
+    /// The index of the lost connection's address.
     last_address: usize,
-    /// The server asked to go: waiting would only cost time.
+    /// The server is draining, so the first attempts need no delay.
     draining: bool,
-    /// Breaks just before this one: whoever is thrown out again and again comes back ever slower.
+    /// Short-lived connections just before this one. A client that is disconnected repeatedly backs off further each
+    /// time.
     quick_breaks: u32,
     made: u32,
 }
@@ -41,17 +41,18 @@ impl Backoff {
         }
     }
 
-    /// The server asked to go.
+    /// Sets whether the server is draining.
     pub(crate) fn draining(self, draining: bool) -> Self {
         Self { draining, ..self }
     }
 
-    /// So many connections before this one broke soon after they were made.
+    /// Sets how many connections in a row broke soon after they were made.
     pub(crate) fn after_quick_breaks(self, quick_breaks: u32) -> Self {
         Self { quick_breaks, ..self }
     }
 
-    /// The next attempt, or nothing when they are used up. `chance` in 0..1 shortens the wait.
+    /// Returns the next attempt, or `None` if all are used up. `chance`, in 0..1, is the jitter that shortens the
+    /// delay.
     pub(crate) fn next(&mut self, chance: f64) -> Option<Attempt> {
         if self.policy.attempts_max.is_some_and(|max| self.made >= max.get()) {
             return None;
@@ -67,7 +68,7 @@ impl Backoff {
     }
 
     fn wait(&self, chance: f64) -> Duration {
-        // A draining server is left at once; each other address gets one free try.
+        // After a drain, each address gets one attempt without a delay.
         let round = self.made / u32::try_from(self.addresses).unwrap_or(u32::MAX);
         if self.draining && round == 0 && self.quick_breaks == 0 {
             return Duration::ZERO;
@@ -78,7 +79,7 @@ impl Backoff {
             .wait_min
             .saturating_mul(factor)
             .min(self.policy.wait_max);
-        // At least half of it, so that a long outage is not hammered.
+        // Wait at least half of it, so that a long outage causes no flood of attempts.
         longest.mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
     }
 }
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_takes_at_most_half() {
+    fn jitter_removes_at_most_half_of_the_wait() {
         assert_eq!(
             Backoff::new(policy(1), 1, 0).next(0.0).unwrap().wait.as_millis(),
             50
@@ -127,14 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_thrown_out_again_and_again_waits_longer() {
+    fn repeated_disconnects_increase_the_backoff() {
         let first_wait = |backoff: Backoff| backoff.after_quick_breaks(2).next(1.0).unwrap().wait.as_millis();
         assert_eq!(first_wait(Backoff::new(policy(1), 1, 0)), 300);
         assert_eq!(first_wait(Backoff::new(policy(1), 1, 0).draining(true)), 300);
     }
 
     #[test]
-    fn without_a_limit_it_never_ends() {
+    fn attempts_are_unlimited_without_a_maximum() {
         let mut backoff = Backoff::new(policy(0), 1, 0);
         for _ in 0..100_000 {
             assert!(backoff.next(1.0).is_some());

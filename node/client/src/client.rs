@@ -1,4 +1,4 @@
-//! The handle of an application.
+//! The application's handle to a client.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,10 +23,10 @@ use crate::{
     telemetry,
 };
 
-/// `TimReq.rtype` of the history with an account.
+/// `TimReq.rtype` for the history of a direct conversation.
 const HISTORY_OF_ACCOUNT: i32 = 1;
 
-/// A logged-in client. Cheap to clone; when all clones are gone, it says goodbye.
+/// A logged-in client. It is cheap to clone, and closes its connection when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct Client {
     orders: mpsc::Sender<Order>,
@@ -43,10 +43,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects and logs in at the first address that lets it, and gives the handle and the events.
+    /// Logs in at the first address that accepts, and returns the client and its events.
     ///
     /// # Errors
-    /// What the last address answered; at once when the login is refused for good.
+    /// The error of the last address. A permanent login refusal is returned at once.
     pub async fn connect(options: Options) -> Result<(Self, Events), ConnectError> {
         Self::start(options, Login::default()).await
     }
@@ -137,13 +137,13 @@ impl Client {
         (index != DISCONNECTED).then(|| self.login.host_of(index))
     }
 
-    /// The account id that was logged in to.
+    /// Returns the logged-in account's ID.
     #[must_use]
     pub fn node(&self) -> &str {
         &self.node
     }
 
-    /// Whether there is a connection just now.
+    /// Returns whether the client is currently connected.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         self.connected.load(Ordering::Relaxed) != DISCONNECTED
@@ -170,11 +170,11 @@ impl Client {
         .await
     }
 
-    /// Puts a message into the queue and gives the receipt that becomes its outcome, so that several can be
-    /// under way. They are sent in the order of these calls. A message without an id gets one.
+    /// Queues a message, and returns a receipt that resolves to its outcome, so that several can be in flight. Messages
+    /// are sent in the order of these calls. A message without an ID gets one.
     ///
     /// # Errors
-    /// When it is too large or the client is closed; nothing was sent then.
+    /// The message is too large or the client is closed. Nothing was sent.
     pub async fn submit(&self, mut message: TimMessage) -> Result<Receipt, SendError> {
         let id = *message.id.get_or_insert_with(new_message_id);
         let command = match message.od_type {
@@ -209,13 +209,13 @@ impl Client {
         })
     }
 
-    /// Sends live data to an account: for those who are online now, without an echo and never again.
+    /// Sends transient data to an account's online sessions. It gets no echo and is never resent.
     ///
     /// # Errors
-    /// When there is no connection; a rejection comes as an [`crate::Event::Ack`].
+    /// There is no connection. A rejection arrives as an [`crate::Event::Ack`].
     pub async fn send_stream(&self, to: &str, data: Bytes) -> Result<(), SendError> {
         let message = TimMessage {
-            // Names the message in a rejection, so that it is not taken for another's.
+            // Identifies the message in a rejection, so that no other message is failed for it.
             id: Some(new_message_id()),
             data_binary: Some(data),
             ..TimMessage::direct(to, operation::STREAM)
@@ -224,11 +224,11 @@ impl Client {
         self.send_frame(self.frame(Command::Message, &message)?).await
     }
 
-    /// Asks an account to be friends, or agrees to its asking. The other side gets a notice; so does this
-    /// one, once both have asked.
+    /// Sends or accepts a friend request. The other account gets a notice, and so does this one once both have
+    /// requested.
     ///
     /// # Errors
-    /// When there is no connection; a rejection comes as an [`crate::Event::Ack`].
+    /// There is no connection. A rejection arrives as an [`crate::Event::Ack`].
     pub async fn add_friend(&self, node: &str, greeting: &str) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::ADD_ROSTER),
@@ -239,10 +239,10 @@ impl Client {
         .await
     }
 
-    /// Asks for the friends, which come as an [`crate::Event::Nodes`]; not at all when there are none.
+    /// Requests the friend list, which arrives as an [`crate::Event::Nodes`]. An empty list gets no response.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_roster(&self) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::ROSTER),
@@ -254,7 +254,7 @@ impl Client {
     /// Sends a roster or room operation.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn send_business(&self, request: TimReq) -> Result<(), SendError> {
         self.send_frame(self.frame(Command::Business, &request)?).await
     }
@@ -262,15 +262,15 @@ impl Client {
     /// Queries or changes profiles and rooms.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn send_nodes(&self, nodes: &TimNodes) -> Result<(), SendError> {
         self.send_frame(self.frame(Command::Nodes, nodes)?).await
     }
 
-    /// Tells presence to the accounts it names, or to all friends when it names none.
+    /// Sends a presence to the accounts that it names, or to all friends if it names none.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn send_presence(&self, presence: &TimPresence) -> Result<(), SendError> {
         let named = presence.to_tid.is_some() || presence.to_list.is_some();
         let command = if named {
@@ -281,18 +281,18 @@ impl Client {
         self.send_frame(self.frame(command, presence)?).await
     }
 
-    /// Asks for what waited while nobody was logged in; it comes as [`crate::Event::OfflineBatch`]es and an
+    /// Requests the offline messages. They arrive as [`crate::Event::OfflineBatch`]es, followed by an
     /// [`crate::Event::OfflineEnd`].
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_offline(&self) -> Result<(), SendError> {
         self.send_frame(empty_client_frame(Command::OfflineMessages, self.encoding))
             .await
     }
 
-    /// The messages with an account up to number `mid`, or the newest without it; newest first. Where they are large there may be
-    /// fewer than asked for; nothing older is left when there is none but `mid` itself.
+    /// Returns the messages with an account up to number `mid`, or the latest without it, newest first. A page of large
+    /// messages may be shorter than requested. The history has ended when a page holds nothing but `mid` itself.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -305,7 +305,7 @@ impl Client {
         self.pull(HISTORY_OF_ACCOUNT, node, mid, limit).await
     }
 
-    /// A page of older messages; `rtype` says of what.
+    /// Requests a page of history. `rtype` selects the kind of conversation.
     pub(crate) async fn pull(
         &self,
         rtype: i32,
@@ -326,16 +326,16 @@ impl Client {
         answer.await.unwrap_or(Err(RequestError::Closed))
     }
 
-    /// Confirms a delivery, when that is left to the application.
+    /// Confirms a delivery. Use it with [`Confirm::ByApplication`](crate::Confirm::ByApplication).
     pub async fn confirm(&self, confirmation: Confirmation) {
-        // A closed client has nothing to confirm any more.
+        // A closed client has nothing to confirm.
         let _ = self.orders.send(Order::Confirm(confirmation)).await;
     }
 
-    /// Sends a whole frame as it is, for what this library has no method for.
+    /// Sends a raw frame, for commands that have no method here.
     ///
     /// # Errors
-    /// When there is no connection, or the frame is too large.
+    /// There is no connection, or the frame is too large.
     pub async fn send_frame(&self, frame: Bytes) -> Result<(), SendError> {
         let frame = self.checked(frame)?;
         if !self.is_connected() {
@@ -351,16 +351,16 @@ impl Client {
             .map_err(|_| SendError::Closed)
     }
 
-    /// Says goodbye and ends; what has no outcome yet ends with [`SendError::Closed`].
+    /// Closes the connection gracefully. Messages without an outcome fail with [`SendError::Closed`].
     pub async fn close(self) {
         let (done, closed) = oneshot::channel();
         if self.orders.send(Order::Close(done)).await.is_ok() {
-            // Ends in any case: with a word, or with the task.
+            // Completes when the driver replies or ends.
             let _ = closed.await;
         }
     }
 
-    /// Puts an order into the queue of the one task.
+    /// Queues a command for the driver task.
     pub(crate) async fn order(&self, order: Order) -> Result<(), RequestError> {
         self.orders.send(order).await.map_err(|_| RequestError::Closed)
     }
@@ -385,10 +385,10 @@ impl Client {
 
 /// Returns an ID for a message that the application may send again.
 ///
-/// Positive, as some servers take other numbers for "none".
+/// It is positive, because some servers treat other numbers as absent.
 ///
-/// It counts upwards from the time of the first one, with some bits of chance below the milliseconds: servers keep ids in an
-/// index, which is written at one place that way.
+/// IDs count up from the time of the first one, with random bits below the milliseconds, so that the server's index on
+/// them is written at one place.
 #[must_use]
 pub fn new_message_id() -> i64 {
     const CHANCE_BITS: u32 = 21;
@@ -401,17 +401,17 @@ pub fn new_message_id() -> i64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Becomes the outcome of a message. Dropping it leaves the message on its way.
+/// Resolves to the outcome of a message. Dropping it does not cancel the message.
 #[derive(Debug)]
 pub struct Receipt {
     id: i64,
     outcome: oneshot::Receiver<Result<Sent, SendError>>,
-    /// One message in flight; free again with the receipt.
+    /// The message's in-flight permit, released with the receipt.
     _permit: OwnedSemaphorePermit,
 }
 
 impl Receipt {
-    /// The message's id.
+    /// Returns the message's ID.
     #[must_use]
     pub const fn id(&self) -> i64 {
         self.id

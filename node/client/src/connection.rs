@@ -24,7 +24,7 @@ pub(crate) type Socket = WebSocketStream<Transport>;
 /// The `extend` field of every login.
 pub(crate) type LoginKeys = Option<BTreeMap<String, String>>;
 
-/// Opens and logs in, each step within its limit. Gives the account id with the socket.
+/// Connects and logs in, each step within its timeout. Returns the socket and the account ID.
 pub(crate) async fn open(
     options: &Options,
     keys: &LoginKeys,
@@ -114,7 +114,7 @@ async fn log_in(
             Some(Ok(Message::Close(frame))) => {
                 let told = frame.map(|frame| (u16::from(frame.code), frame.reason));
                 let (code, text) = told.unwrap_or_default();
-                // A server that has a bad moment says so with the close, not with an answer.
+                // A server reports a transient failure in the close frame instead of in an ack.
                 return Err(match Rejection::of_close(&text) {
                     Some(rejection) => ConnectError::LoginRefused(rejection),
                     None => failed(
@@ -137,7 +137,7 @@ async fn log_in(
     }
 }
 
-/// The payload of a data message; nothing for control frames.
+/// Returns the payload of a data message, or `None` for a control frame.
 pub(crate) fn message_bytes(message: Message) -> Option<Bytes> {
     match message {
         Message::Binary(bytes) => Some(bytes),
@@ -146,7 +146,7 @@ pub(crate) fn message_bytes(message: Message) -> Option<Bytes> {
     }
 }
 
-/// The answer to the login, if the frame is it.
+/// Returns the login response, if this frame is one.
 fn login_ack(bytes: Bytes, options: &Options) -> Result<Option<TimAck>, tim_wire::DecodeError> {
     let frame = ServerFrame::parse(bytes)?;
     if frame.command() != Some(Command::Ack) {

@@ -1,27 +1,27 @@
-//! What can go wrong, and what to do then.
+//! The client's errors, and whether to retry after each.
 
 use tim_wire::{ErrorCode, TimAck, TimError};
 
 use crate::Address;
 
-/// What the caller of a failed operation should do.
+/// How the caller should react to a failed operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Advice {
-    /// The same again, after a moment, may succeed.
+    /// A retry after a short delay may succeed.
     RetryLater,
-    /// Nobody knows whether it happened: only a repetition with the same message id is safe.
+    /// The outcome is unknown. Only a retry with the same message ID is safe.
     RetryWithSameId,
-    /// The same again fails again.
+    /// A retry would fail too.
     DoNotRetry,
 }
 
-/// The server's reason for saying no.
+/// The server's reason for a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{number}: {info}")]
 pub struct Rejection {
-    /// The code of the protocol.
+    /// The protocol's error code.
     pub number: i32,
-    /// The server's text; of this project's servers it begins with a `TIM-` code.
+    /// The server's text. From a TimCluster server, it begins with a `TIM-` code.
     pub info: String,
 }
 
@@ -38,7 +38,7 @@ impl Rejection {
         }
     }
 
-    /// What the text of a close frame says, if it is a code of the protocol with the server's text.
+    /// Parses a close frame's reason, if it consists of a protocol error code and a text.
     pub(crate) fn of_close(text: &str) -> Option<Self> {
         let (number, info) = text.split_once(' ')?;
         let number = number.parse().ok()?;
@@ -49,13 +49,13 @@ impl Rejection {
         })
     }
 
-    /// The code, if it is one of the protocol's.
+    /// Returns the code, if it is a known one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         ErrorCode::from_number(self.number)
     }
 
-    /// What to do.
+    /// Returns whether to retry.
     #[must_use]
     pub fn advice(&self) -> Advice {
         match self.code() {
@@ -65,57 +65,57 @@ impl Rejection {
     }
 }
 
-/// A connection or a login that failed. No state was changed at the server.
+/// A failed connection or login. No state was changed on the server.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// The options name no address. Retrying does not help.
     #[error("no address was given")]
     NoAddress,
-    /// A `wss` address without anybody to trust. Retrying does not help.
+    /// A `wss` address was given without trusted certificates. Retrying does not help.
     #[error("{address} requires TLS, but no trusted certificates are configured")]
     NoTrust {
         /// The address.
         address: Address,
     },
-    /// Nobody answers there, or the certificate is refused. May be retried.
+    /// The server is unreachable, or its certificate was rejected. May be retried.
     #[error("{address}: {source}")]
     Unreachable {
         /// The address.
         address: Address,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// It does not speak WebSocket there, or refuses to. May be retried.
+    /// The WebSocket handshake failed. May be retried.
     #[error("{address}: {reason}")]
     Handshake {
         /// The address.
         address: Address,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// It took longer than allowed. May be retried.
+    /// A step timed out. May be retried.
     #[error("{address}: no {step} within {} s", limit.as_secs_f32())]
     Timeout {
         /// The address.
         address: Address,
-        /// What was awaited.
+        /// The step that timed out.
         step: &'static str,
-        /// The limit.
+        /// The timeout.
         limit: std::time::Duration,
     },
-    /// The server knows better. Retrying helps as [`Rejection::advice`] says, and after a full house (4111).
+    /// The server rejected the login. Retry as [`Rejection::advice`] recommends, and also at the session limit (4111).
     #[error("login refused: {0}")]
     LoginRefused(Rejection),
 }
 
 impl ConnectError {
-    /// Whether another attempt, here or elsewhere, may succeed.
+    /// Returns whether another attempt, at this or another address, may succeed.
     #[must_use]
     pub fn may_heal(&self) -> bool {
         match self {
             Self::NoAddress | Self::NoTrust { .. } => false,
             Self::Unreachable { .. } | Self::Handshake { .. } | Self::Timeout { .. } => true,
-            // A session that died unseen still counts for a while.
+            // A dead session counts against the limit until the server notices it.
             Self::LoginRefused(rejection) => {
                 rejection.advice() == Advice::RetryLater || rejection.code() == Some(ErrorCode::OverEntry)
             }
@@ -129,34 +129,34 @@ pub enum AccountError {
     /// No connection; nothing was changed. May be retried.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The connection broke, or did not end in time: the account may exist. A repetition tells, by 4101.
+    /// The connection broke or timed out, so the account may exist. A retry fails with 4101 if it does.
     #[error("{address}: {reason}")]
     Broken {
         /// The address.
         address: Address,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// What answers there is not a tim server. Retrying does not help.
+    /// The response is not from a tim server. Retrying does not help.
     #[error("{address} did not respond as a tim server: {reason}")]
     NotTim {
         /// The address.
         address: Address,
-        /// What it answered.
+        /// A description of the response.
         reason: String,
     },
-    /// The server said no; nothing was changed.
+    /// The server rejected the request. Nothing was changed.
     #[error("refused: {0}")]
     Refused(Rejection),
 }
 
-/// A message without its echo.
+/// A message that was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// The server did not take it.
+    /// The server rejected the message.
     #[error("rejected: {0}")]
     Rejected(Rejection),
-    /// The connection is gone; of a live message nothing is kept.
+    /// There is no connection. Transient messages are not queued.
     #[error("not connected")]
     Disconnected,
     /// No outcome in time: it may or may not have been stored.
@@ -165,18 +165,18 @@ pub enum SendError {
     /// The client was closed before an outcome: it may or may not have been stored.
     #[error("the client is closed")]
     Closed,
-    /// Larger than frames may be; nothing was sent.
+    /// The message exceeds the frame size limit. Nothing was sent.
     #[error("a frame of {length} bytes exceeds the limit of {limit}")]
     TooLarge {
-        /// Its length.
+        /// The frame's length in bytes.
         length: usize,
-        /// The limit.
+        /// The limit in bytes.
         limit: usize,
     },
 }
 
 impl SendError {
-    /// What to do.
+    /// Returns whether and how to retry.
     #[must_use]
     pub fn advice(&self) -> Advice {
         match self {
@@ -188,16 +188,16 @@ impl SendError {
     }
 }
 
-/// A question without an answer. Nothing was changed by it; all but a rejection may be retried.
+/// A failed request. A query changes nothing, and may be retried after any error but a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The server refused to answer.
+    /// The server rejected the request.
     #[error("rejected: {0}")]
     Rejected(Rejection),
-    /// The connection broke first.
+    /// The connection broke before the response arrived.
     #[error("not connected")]
     Disconnected,
-    /// No answer in time.
+    /// No response arrived in time.
     #[error("timed out waiting for a response")]
     Timeout,
     /// The client is closed.
@@ -208,13 +208,13 @@ pub enum RequestError {
 /// Why a client ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CloseReason {
-    /// The application wanted it.
+    /// The application closed it.
     #[error("closed by the application")]
     ByApplication,
-    /// An administrator logged the account out; a client should not come back by itself.
+    /// An administrator logged the account out. The client should not reconnect automatically.
     #[error("logged out by the server")]
     ForcedLogout,
-    /// Coming back is not wanted, not possible, or did not work.
+    /// The connection was lost, and reconnecting is disabled, impossible or has failed.
     #[error("connection lost: {0}")]
     Lost(String),
 }

@@ -1,4 +1,4 @@
-//! What the application is told.
+//! The events that a client reports to the application.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,63 +12,63 @@ use tokio::sync::mpsc;
 
 use crate::CloseReason;
 
-/// What to give to [`crate::Client::confirm`] when deliveries are confirmed by the application.
+/// The handle to pass to [`crate::Client::confirm`] if the application confirms deliveries itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Confirmation {
-    /// Which of the client's connections it came by: a sync id means nothing on another one.
+    /// The connection that it arrived on, because a sync ID is valid only there.
     pub(crate) connection: u64,
     pub(crate) sync_id: i32,
 }
 
-/// The outcome of a message that was taken by the server.
+/// The outcome of a message that the server has accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Sent {
-    /// The message's id, given by the client.
+    /// The message's ID, chosen by the client.
     pub id: i64,
     /// Its number in the conversation. Servers without a database give none.
     pub mid: Option<i64>,
-    /// When the server took it, in Unix nanoseconds.
+    /// When the server accepted it, in Unix nanoseconds.
     pub timestamp: Option<i64>,
 }
 
-/// Something happened.
+/// An event of a client.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// Logged in, for the first time or again.
     Connected {
-        /// The account id that was logged in to.
+        /// The logged-in account's ID.
         node: String,
     },
     /// The connection broke; another attempt follows after the wait.
     Reconnecting {
-        /// Which attempt of this break, from 1.
+        /// The attempt's number since the disconnect, starting at 1.
         attempt: u32,
-        /// How long it waits.
+        /// The delay before the attempt.
         wait: Duration,
-        /// What broke.
+        /// The cause of the disconnect or of the last failed attempt.
         reason: String,
     },
-    /// Somebody's message: an ordinary one, a live one, a revoke, a burn or a notice.
+    /// An incoming message: an ordinary or transient one, a revoke, a burn or a notice.
     Message {
         /// The message.
         message: TimMessage,
-        /// Present when the server wants to hear that it arrived.
+        /// Present if the server expects a confirmation.
         confirmation: Option<Confirmation>,
     },
     /// A message of this account, sent by another of its devices.
     Echo(TimMessage),
-    /// A batch of messages that waited. More may follow until [`Event::OfflineEnd`].
+    /// A batch of offline messages. More may follow until [`Event::OfflineEnd`].
     OfflineBatch {
         /// Oldest first.
         messages: Vec<TimMessage>,
-        /// Present when the server wants to hear that it arrived.
+        /// Present if the server expects a confirmation.
         confirmation: Option<Confirmation>,
     },
-    /// Nothing (more) waited.
+    /// There are no more offline messages.
     OfflineEnd,
     /// The result of an operation that no call waits for.
     Ack(TimAck),
-    /// Somebody's presence.
+    /// Another account's presence.
     Presence(TimPresence),
     /// A list, profiles or rooms.
     Nodes(TimNodes),
@@ -76,16 +76,16 @@ pub enum Event {
     Stream(TimStream),
     /// Data of a virtual room, subscribed to as raw bytes; `node` is the room.
     BinaryStream(BigData),
-    /// Somebody's unstructured text or bytes; `node` is the sender.
+    /// Unstructured text or bytes from an account. `node` is the sender.
     BigData(BigData),
     /// A frame that this library has no type for.
     Frame(ServerFrame),
-    /// The end; nothing follows.
+    /// The client has ended. This is the last event.
     Closed(CloseReason),
 }
 
 impl Event {
-    /// The messages that came with it: one that is live, or a batch of those that waited.
+    /// Returns the event's messages: a single delivery, or a batch of offline messages.
     #[must_use]
     pub fn messages(&self) -> &[TimMessage] {
         match self {
@@ -95,7 +95,8 @@ impl Event {
         }
     }
 
-    /// Whether it says that two accounts are friends: from now on, or long since, when one of them has asked again.
+    /// Returns whether the event shows that two accounts are friends: either a new friendship, or the response to a
+    /// repeated request.
     #[must_use]
     pub fn is_friendship(&self) -> bool {
         let repeated = |ack: &TimAck| {
@@ -108,20 +109,20 @@ impl Event {
     }
 }
 
-/// The events of one client, in order. While nobody takes them and the queue is full, the client reads
-/// nothing from the server; dropped, events are thrown away and the client goes on.
+/// The events of one client, in order. While this queue is full, the client reads nothing from the server. If it is
+/// dropped, the client discards events and continues.
 #[derive(Debug)]
 pub struct Events {
     pub(crate) queue: mpsc::Receiver<Event>,
 }
 
 impl Events {
-    /// The next event; nothing after [`Event::Closed`].
+    /// Returns the next event, or `None` after [`Event::Closed`].
     pub async fn next(&mut self) -> Option<Event> {
         self.queue.recv().await
     }
 
-    /// The next event, if one is there.
+    /// Returns the next event if one is queued.
     pub fn try_next(&mut self) -> Option<Event> {
         self.queue.try_recv().ok()
     }
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn friendship_is_told_live_late_and_by_a_refusal() {
+    fn friendship_is_detected_live_offline_and_from_a_refusal() {
         let live = Event::Message {
             message: notice(business::FRIEND),
             confirmation: None,

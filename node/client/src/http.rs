@@ -67,7 +67,7 @@ pub(crate) fn builder(server: &Server, address: &Address, method: Method, path: 
     }
 }
 
-/// One request on a connection of its own: these requests are rare.
+/// Sends one request on its own connection, because these requests are rare.
 async fn exchange(
     transport: Transport,
     address: &Address,
@@ -103,7 +103,7 @@ async fn exchange(
             .await;
         Ok(body.map_err(|error| broken(error.to_string()))?.to_bytes())
     };
-    // The connection has to be driven for the exchange to move; it ends with it.
+    // The connection must be polled for the exchange to progress, and is dropped with it.
     tokio::pin!(exchange);
     tokio::select! {
         answer = &mut exchange => answer,

@@ -1,16 +1,15 @@
-//! A client of the tim protocol, for any server that speaks it: the command line, the benchmark and the
-//! tests stand on it, and so can a bot or a bridge.
+//! A client for any server that speaks the tim protocol. The command line, the benchmark and the tests are built on it,
+//! and it also suits bots and bridges.
 //!
 //! ```text
 //! Client  --commands-->  driver (one task: socket, clock)  --events-->  Events
 //!                           |
-//!                        session (pure: what a frame means, what waits for an echo)
+//!                        session (pure: decodes frames, tracks unacknowledged messages)
 //! ```
 //!
-//! A client logs in, keeps the connection alive, finds another address when it breaks, sends again in
-//! order what had no echo yet, confirms what is delivered and leaves out what it has shown already.
-//! The application takes [`Event`]s and calls methods of [`Client`]; [`SendError::advice`] says what to do
-//! about a failure.
+//! A client logs in, keeps its connection alive, reconnects to another address after a failure, resends unacknowledged
+//! messages in order, confirms deliveries and filters out duplicates. The application receives [`Event`]s and calls
+//! methods of [`Client`]. [`SendError::advice`] indicates whether to retry after a failure.
 //!
 //! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments,
 //! streamed messages, search, invitations, moderation, device credentials, push registration and account deletion.

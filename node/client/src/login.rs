@@ -12,14 +12,14 @@ use crate::connection::{self, LoginKeys, Socket, message_bytes};
 use crate::network::AddressLogin;
 use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 
-/// What a login needs beside the options.
+/// The login settings that are not part of the options.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
     keys: LoginKeys,
     hosts: Option<Arc<Hosts>>,
 }
 
-/// The keys and hosts hold secrets.
+/// Omits the keys and hosts, which hold secrets.
 impl std::fmt::Debug for Login {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Login").finish_non_exhaustive()

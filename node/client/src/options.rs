@@ -1,4 +1,4 @@
-//! What a client is told once, when it is made.
+//! The options that a client is created with.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -11,38 +11,38 @@ use tim_wire::{Encoding, TimAuth, Token};
 use crate::trust::{self, TrustError};
 use crate::{Address, AddressError};
 
-/// A server: any of several addresses of one cluster.
+/// A server: the addresses of one cluster.
 #[derive(Debug, Clone)]
 pub struct Server {
     /// Tried in turn.
     pub addresses: Vec<Address>,
-    /// Whom to trust at `wss` addresses. Without it such addresses cannot be used.
+    /// The TLS configuration for `wss` addresses. Without it they cannot be used.
     pub tls: Option<Arc<rustls::ClientConfig>>,
-    /// How long one address may take to accept a connection, with its handshakes.
+    /// Timeout for connecting to one address, including the handshakes.
     pub connect_timeout: Duration,
-    /// How long the answer to a registration or to a request for a token may take, once connected.
+    /// Timeout for the response to a registration or token request, once connected.
     pub answer_timeout: Duration,
     /// A W3C trace context for the connection, sent with the upgrade.
     pub traceparent: Option<String>,
 }
 
 impl Server {
-    /// How long one address may take, unless told otherwise.
+    /// The default of [`Self::connect_timeout`].
     pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-    /// How long an answer may take, unless told otherwise. Servers hash passwords, which is slow on purpose, and only a
-    /// few at a time: when many register at once the last one waits for all the others.
+    /// The default of [`Self::answer_timeout`]. It is long because password hashing is deliberately slow and limited in
+    /// concurrency, so in a burst of registrations the last one waits for all the others.
     pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// The same server, trusted at its `wss` addresses when one of these authorities vouches for it: certificates in PEM.
+    /// Trusts the certificate authorities in `authorities`, given in PEM, for the server's `wss` addresses.
     ///
     /// # Errors
-    /// There is none among them, or one cannot be read.
+    /// The text has no certificate, or an invalid one.
     pub fn trusting(self, authorities: &[u8]) -> Result<Self, TrustError> {
         let tls = Some(trust::trusting(authorities)?);
         Ok(Self { tls, ..self })
     }
 
-    /// A server at these addresses.
+    /// Creates a server with these addresses.
     #[must_use]
     pub fn at(addresses: impl IntoIterator<Item = Address>) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl Server {
     }
 }
 
-/// A server at addresses with commas between them.
+/// Parses a comma-separated list of addresses.
 impl FromStr for Server {
     type Err = AddressError;
 
@@ -68,7 +68,7 @@ impl FromStr for Server {
 /// How to log in.
 #[derive(Clone)]
 pub enum Credentials {
-    /// With name and password; can log in again after a break.
+    /// With a name and password, which also work for reconnecting.
     Password {
         /// Login name.
         name: String,
@@ -81,7 +81,7 @@ pub enum Credentials {
     Token {
         /// The token.
         token: Token,
-        /// The name it was issued for, which servers of generation 2.1 want to hear again.
+        /// The name that it was issued for, which tim 2.1 servers require.
         name: Option<String>,
         /// The domain it was issued for.
         domain: Option<String>,
@@ -89,7 +89,7 @@ pub enum Credentials {
 }
 
 impl Credentials {
-    /// Name and password in a domain.
+    /// Creates credentials from a name, password and domain.
     #[must_use]
     pub fn password(name: &str, password: &str, domain: &str) -> Self {
         Self::Password {
@@ -105,7 +105,7 @@ impl Credentials {
         Self::password("", "", "")
     }
 
-    /// What is sent.
+    /// Returns the wire form.
     pub(crate) fn auth(&self) -> TimAuth {
         match self.clone() {
             Self::Password {
@@ -128,7 +128,7 @@ impl Credentials {
     }
 }
 
-/// Never shows who, nor with which secret.
+/// Omits the name and the secret.
 impl fmt::Debug for Credentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
@@ -138,16 +138,16 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// How to come back after a break.
+/// How to reconnect after a disconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReconnectPolicy {
-    /// Wait before the first attempt, doubled for each further one. A random part of it is waited, so that
-    /// the clients of a dead node do not all come at once. A draining server is left without waiting.
+    /// The delay before the first attempt, doubled for each further one. It is jittered, so that the clients of a
+    /// failed node do not all reconnect at once. There is no delay after a server drains.
     pub wait_min: Duration,
-    /// Where the doubling ends.
+    /// The maximum delay.
     pub wait_max: Duration,
-    /// Attempts per break; without a number, for ever. Zero attempts are said by leaving reconnecting out
-    /// of [`Options`].
+    /// Maximum attempts per disconnect; `None` for no limit. To disable reconnecting, set [`Options::reconnect`] to
+    /// `None`.
     pub attempts_max: Option<NonZeroU32>,
 }
 
@@ -161,43 +161,43 @@ impl Default for ReconnectPolicy {
     }
 }
 
-/// When a delivery is confirmed. Only what is confirmed is not sent again.
+/// When a delivery is confirmed. The server resends unconfirmed deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Confirm {
     /// As soon as it is in the application's queue.
     #[default]
     OnReceipt,
-    /// Some time after that, as a slow device would.
+    /// This long after that, to simulate a slow device.
     After(Duration),
     /// When the application calls [`crate::Client::confirm`], or never.
     ByApplication,
 }
 
-/// What bounds the client's memory and patience.
+/// The client's memory limits and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Messages sent and without an outcome; a further one waits for its turn.
+    /// Maximum messages in flight. A further one waits for an outcome.
     pub in_flight_max: usize,
-    /// Frames handed to the task that writes, and not yet taken.
+    /// Capacity of the command queue to the client's task.
     pub commands_max: usize,
-    /// Events that the application has not taken. When they are full, the client stops reading.
+    /// Capacity of the event queue. While it is full, the client stops reading.
     pub events_max: usize,
-    /// Message ids remembered to leave out repetitions; 0 shows every repetition.
+    /// Message IDs cached to filter out duplicates. 0 disables the filter.
     pub remembered_max: usize,
     /// Largest frame accepted, in bytes.
     pub frame_bytes_max: usize,
-    /// Largest frame sent, in bytes: what servers take unless their `limits.frame_bytes_max` says otherwise. A larger one
-    /// costs the connection, and is refused by then.
+    /// Largest frame sent, in bytes. Keep it within the server's `limits.frame_bytes_max`: the server closes the
+    /// connection over a larger frame, and the message is then rejected.
     pub sent_frame_bytes_max: usize,
-    /// Buffer per connection for reading, in bytes.
+    /// Read buffer size per connection, in bytes.
     pub read_buffer_bytes: usize,
-    /// How long a login may take.
+    /// Timeout for a login.
     pub login_timeout: Duration,
-    /// How long a message may be without an outcome, reconnects included.
+    /// Timeout for a message's outcome, including reconnects.
     pub send_timeout: Duration,
-    /// How long the answer to a request may take.
+    /// Timeout for the response to a request.
     pub request_timeout: Duration,
-    /// How long a goodbye may take.
+    /// Timeout for a graceful close.
     pub close_timeout: Duration,
 }
 
@@ -219,41 +219,40 @@ impl Default for Limits {
     }
 }
 
-/// What a client is made with.
+/// The options of a client.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Where.
+    /// The server to connect to.
     pub server: Server,
-    /// Who.
+    /// The credentials to log in with.
     pub credentials: Credentials,
     /// Encoding of all frames.
     pub encoding: Encoding,
-    /// Free text about the device.
+    /// A free-form description of the device.
     pub resource: String,
-    /// Class of the device; accounts are limited in sessions per class.
+    /// The device class. An account's sessions are limited per class.
     pub termtyp: i8,
-    /// How to come back after a break; without it a break ends the client.
+    /// How to reconnect. With `None`, a disconnect ends the client.
     pub reconnect: Option<ReconnectPolicy>,
-    /// How often to say that one is there.
+    /// Interval between pings.
     pub ping_interval: Duration,
-    /// After how many pings without any frame from the server the connection counts as dead.
+    /// The connection counts as dead after this many pings without any frame from the server.
     pub silent_pings_max: u32,
-    /// Wait between the upgrade and the login. Servers of the reference drop some sessions that log in within a
-    /// millisecond.
+    /// Delay between the upgrade and the login. Upstream tim drops some sessions that log in within a millisecond.
     pub login_wait: Duration,
     /// When deliveries are confirmed.
     pub confirm: Confirm,
-    /// Bounds.
+    /// Memory limits and timeouts.
     pub limits: Limits,
 }
 
 impl Options {
-    /// How often clients of the reference ping.
+    /// The ping interval of upstream tim's clients.
     pub const PING_INTERVAL: Duration = Duration::from_secs(15);
-    /// After how many silent pings clients of the reference give a connection up.
+    /// The number of unanswered pings after which upstream tim's clients close a connection.
     pub const SILENT_PINGS_MAX: u32 = 3;
 
-    /// The usual client of that server.
+    /// Returns the default options for a server and credentials.
     #[must_use]
     pub fn new(server: Server, credentials: Credentials) -> Self {
         Self {
@@ -271,7 +270,7 @@ impl Options {
         }
     }
 
-    /// The login that is sent.
+    /// Returns the login request.
     pub(crate) fn auth(&self) -> TimAuth {
         TimAuth {
             resource: Some(self.resource.clone()),

@@ -1,7 +1,7 @@
-//! What a client asks beside sending: messages taken back, friends, profiles, presence, the password.
+//! Requests other than sending: revokes, friends, profiles, presence and password changes.
 //!
-//! Operations that nobody waits for are answered by an [`crate::Event::Ack`] (its `tim_type` is the command's, `t` the
-//! operation's) or by the notice, list or profiles that they are about.
+//! These calls do not wait for a response. It arrives as an [`crate::Event::Ack`] (`tim_type` is the command and `t`
+//! the operation), or as the resulting notice, list or profiles.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use tim_wire::{Tid, TimMessage, TimNodes, TimPresence, TimReq, TimUserBean};
 use crate::{Client, SendError, Sent};
 
 impl Client {
-    /// Takes back a message that this account has sent to another one, by its number (`mid`). Both sides get a notice,
-    /// its text is erased.
+    /// Revokes a message that this account has sent to another, by its number (`mid`). Its text is erased, and both
+    /// sides get a notice.
     ///
     /// # Errors
     /// As [`Self::send_message`].
@@ -39,23 +39,23 @@ impl Client {
     /// Ends a friendship; the other side gets a notice.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn remove_friend(&self, node: &str) -> Result<(), SendError> {
         self.about(business::REMOVE_ROSTER, node).await
     }
 
-    /// Blocks an account: it can send this one nothing until this one adds it again.
+    /// Blocks an account from sending to this one, until this one adds it as a friend again.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn block(&self, node: &str) -> Result<(), SendError> {
         self.about(business::BLOCK_ROSTER, node).await
     }
 
-    /// Asks for the accounts that this one blocks, which come as an [`crate::Event::Nodes`].
+    /// Requests the accounts that this one has blocked, which arrive as an [`crate::Event::Nodes`].
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_blocked(&self) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::BLOCK_ROSTER_LIST),
@@ -73,10 +73,10 @@ impl Client {
         .await
     }
 
-    /// Asks for a new password. The sessions that there are go on.
+    /// Changes the password. This session stays logged in.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn change_password(&self, old: &str, new: &str) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::MODIFY_AUTH),
@@ -87,10 +87,10 @@ impl Client {
         .await
     }
 
-    /// Asks for profiles, which come as an [`crate::Event::Nodes`]; accounts that do not exist are left out.
+    /// Requests profiles, which arrive as an [`crate::Event::Nodes`]. Accounts that do not exist are omitted.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_profiles(&self, nodes: &[&str]) -> Result<(), SendError> {
         self.send_nodes(&TimNodes {
             ntype: node_kind::USER_INFO,
@@ -100,24 +100,24 @@ impl Client {
         .await
     }
 
-    /// Changes this account's profile: the fields that are given, the others stay.
+    /// Updates the given fields of this account's profile, and leaves the others unchanged.
     ///
     /// # Errors
-    /// When there is no connection, or the profile is larger than a frame may be.
+    /// There is no connection, or the profile exceeds the frame size limit.
     pub async fn change_profile(&self, profile: TimUserBean) -> Result<(), SendError> {
         self.send_nodes(&TimNodes {
             ntype: node_kind::MODIFY_USER,
-            // Whose it is, the server knows.
+            // The server ignores the key, and uses the session's account.
             usermap: Some(BTreeMap::from([(String::new(), profile)])),
             ..TimNodes::default()
         })
         .await
     }
 
-    /// Tells all friends who are online a status of the application's own, or with `to` that account alone.
+    /// Sends an application-defined status to all online friends, or only to the account `to`.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn tell_status(&self, to: Option<&str>, status: &str) -> Result<(), SendError> {
         self.send_presence(&TimPresence {
             to_tid: to.map(Tid::of),

@@ -1,7 +1,7 @@
-//! Rooms: who is in them, and what is said in them.
+//! Room membership and messages.
 //!
-//! Operations are answered by an [`crate::Event::Ack`] (`t` is the operation, `n` the room, `n2` the account), or by the
-//! notice, the list or the data that they are about.
+//! The response to an operation arrives as an [`crate::Event::Ack`] (`t` is the operation, `n` the room and `n2` the
+//! account), or as the resulting notice, list or room details.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const OPEN: i64 = 2;
 const HISTORY: i32 = 2;
 
 impl Client {
-    /// Sends a text to everybody in a room and waits until it is stored.
+    /// Sends a text to a room, and waits until it is stored.
     ///
     /// # Errors
     /// As [`Self::send_message`].
@@ -29,7 +29,7 @@ impl Client {
         .await
     }
 
-    /// Takes back a message of this account in a room, by its number (`mid`).
+    /// Revokes this account's message in a room, by its number (`mid`).
     ///
     /// # Errors
     /// As [`Self::send_message`].
@@ -41,7 +41,8 @@ impl Client {
         .await
     }
 
-    /// The messages of a room up to number `mid`, or the newest without it; newest first. For its members.
+    /// Returns a room's messages up to number `mid`, or the latest without it, newest first. Only members may read
+    /// them.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -54,10 +55,11 @@ impl Client {
         self.pull(HISTORY, room, mid, limit).await
     }
 
-    /// Makes a room; the acknowledgement names it. Into a private one its founder and managers let others in.
+    /// Creates a room, whose ID arrives in the acknowledgement. Joining a private room needs the approval of its
+    /// founder or a manager.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn create_room(&self, topic: &str, private: bool) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::NEW_ROOM),
@@ -68,10 +70,10 @@ impl Client {
         .await
     }
 
-    /// Joins an open room, or applies to a private one with a text for those who may let in.
+    /// Joins an open room, or requests to join a private one, with a text for its founder and managers.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn join_room(&self, room: &str, text: &str) -> Result<(), SendError> {
         self.send_business(TimReq {
             req_str: Some(text.to_owned()),
@@ -80,19 +82,19 @@ impl Client {
         .await
     }
 
-    /// Takes an account into a room. A server that requires consent only [invites](Self::accept_invitation) a non-friend.
+    /// Adds an account to a room. A server that requires consent only [invites](Self::accept_invitation) a non-friend.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn pull_into_room(&self, room: &str, account: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::PULL_ROOM, room, Some(account)))
             .await
     }
 
-    /// Turns an application to a room down.
+    /// Rejects a request to join a room.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn refuse_room(&self, room: &str, account: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::REFUSE_ROOM, room, Some(account)))
             .await
@@ -101,16 +103,16 @@ impl Client {
     /// Removes an account from a room.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn kick_from_room(&self, room: &str, account: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::KICK_ROOM, room, Some(account)))
             .await
     }
 
-    /// Removes an account from a room and keeps it out.
+    /// Removes an account from a room and bans it.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn ban_from_room(&self, room: &str, account: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::BLOCK_ROOM_MEMBER, room, Some(account)))
             .await
@@ -119,34 +121,34 @@ impl Client {
     /// Leaves a room.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn leave_room(&self, room: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::LEAVE_ROOM, room, None))
             .await
     }
 
-    /// Leaves a room, and cannot be taken in again until this account joins by itself.
+    /// Leaves and blocks a room. This account cannot be added again until it joins by itself.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn block_room(&self, room: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::BLOCK_ROOM, room, None))
             .await
     }
 
-    /// Ends a room that this account has founded and is alone in.
+    /// Cancels a room that this account has founded and is the only member of.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn cancel_room(&self, room: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::CANCEL_ROOM, room, None))
             .await
     }
 
-    /// Asks for the rooms that this account is in, which come as an [`crate::Event::Nodes`]; nothing comes if there are none.
+    /// Requests this account's rooms, which arrive as an [`crate::Event::Nodes`]. An empty list gets no response.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_rooms(&self) -> Result<(), SendError> {
         self.send_business(TimReq {
             rtype: Some(business::USER_ROOMS),
@@ -155,19 +157,19 @@ impl Client {
         .await
     }
 
-    /// Asks who is in a room that this account is in.
+    /// Requests the members of a room that this account belongs to.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_room_members(&self, room: &str) -> Result<(), SendError> {
         self.send_business(of_room(business::ROOM_USERS, room, None))
             .await
     }
 
-    /// Asks what is told about rooms, which comes as an [`crate::Event::Nodes`]; those that are not there are left out.
+    /// Requests the details of rooms, which arrive as an [`crate::Event::Nodes`]. Rooms that do not exist are omitted.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// There is no connection.
     pub async fn request_room_info(&self, rooms: &[&str]) -> Result<(), SendError> {
         self.send_nodes(&TimNodes {
             ntype: node_kind::ROOM_INFO,
@@ -177,11 +179,11 @@ impl Client {
         .await
     }
 
-    /// Changes what is told about a room: the fields that are given, the others stay. Its founder may name managers, and
-    /// another founder.
+    /// Updates the given fields of a room's details, and leaves the others unchanged. The founder may also set the
+    /// managers and transfer ownership.
     ///
     /// # Errors
-    /// When there is no connection, or the data is larger than a frame may be.
+    /// There is no connection, or the data exceeds the frame size limit.
     pub async fn change_room(&self, room: &str, bean: TimRoomBean) -> Result<(), SendError> {
         self.send_nodes(&TimNodes {
             ntype: node_kind::MODIFY_ROOM,

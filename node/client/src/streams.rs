@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::driver::Order;
 use crate::{Client, RequestError, SendError};
 
-/// How a subscriber gets what is pushed into a virtual room.
+/// The form in which a subscriber receives a virtual room's frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamForm {
     /// As an [`crate::Event::Stream`], with type and owner.
@@ -19,7 +19,7 @@ pub enum StreamForm {
 }
 
 impl Client {
-    /// Makes a virtual room that this account owns; its id. It goes by itself some minutes after the last push.
+    /// Creates a virtual room that this account owns, and returns its ID. It expires a few minutes after the last push.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -28,7 +28,7 @@ impl Client {
         Ok(ack.n.unwrap_or_default())
     }
 
-    /// Ends a virtual room. Of somebody else's room nothing happens, and nothing is said.
+    /// Removes a virtual room. For another account's room, it succeeds without any effect.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -38,7 +38,7 @@ impl Client {
         Ok(())
     }
 
-    /// Lets an account push into a room of this one.
+    /// Allows an account to push to one of this account's virtual rooms.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -48,7 +48,7 @@ impl Client {
         Ok(())
     }
 
-    /// Lets an account push no more.
+    /// Revokes an account's permission to push.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -58,8 +58,8 @@ impl Client {
         Ok(())
     }
 
-    /// Subscribes, on this connection alone: after an [`crate::Event::Connected`] it has to be done again. Once more with
-    /// another form changes the form.
+    /// Subscribes on the current connection only, so repeat it after each [`crate::Event::Connected`]. Subscribing
+    /// again with another form changes the form.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -80,10 +80,10 @@ impl Client {
         Ok(())
     }
 
-    /// Pushes into a virtual room: for those who are subscribed now. A refusal comes as an [`crate::Event::Ack`].
+    /// Pushes data to a virtual room's current subscribers. A rejection arrives as an [`crate::Event::Ack`].
     ///
     /// # Errors
-    /// When there is no connection, or the data is too large.
+    /// There is no connection, or the data is too large.
     pub async fn push_stream(&self, room: &str, dtype: Option<i8>, data: Bytes) -> Result<(), SendError> {
         let stream = TimStream {
             v_node: room.to_owned(),
@@ -97,15 +97,16 @@ impl Client {
     /// As [`Self::push_stream`], as raw bytes.
     ///
     /// # Errors
-    /// When there is no connection, or the data is too large.
+    /// There is no connection, or the data is too large.
     pub async fn push_binary(&self, room: &str, data: Bytes) -> Result<(), SendError> {
         self.send_raw(Command::BigBinaryStream, room, data).await
     }
 
-    /// Sends unstructured text to who is online now, without an echo. A refusal comes as an [`crate::Event::Ack`].
+    /// Sends unstructured text to an account's online sessions, without an echo. A rejection arrives as an
+    /// [`crate::Event::Ack`].
     ///
     /// # Errors
-    /// When there is no connection, or the text is too large.
+    /// There is no connection, or the text is too large.
     pub async fn send_big_string(&self, to: &str, text: &str) -> Result<(), SendError> {
         let data = Bytes::copy_from_slice(text.as_bytes());
         self.send_raw(Command::BigString, to, data).await
@@ -114,7 +115,7 @@ impl Client {
     /// As [`Self::send_big_string`], with bytes.
     ///
     /// # Errors
-    /// When there is no connection, or the data is too large.
+    /// There is no connection, or the data is too large.
     pub async fn send_big_binary(&self, to: &str, data: Bytes) -> Result<(), SendError> {
         self.send_raw(Command::BigBinary, to, data).await
     }

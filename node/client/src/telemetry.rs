@@ -1,13 +1,13 @@
-//! The spans of this library, named as the OpenTelemetry conventions for messaging clients want it.
+//! The library's spans, named by the OpenTelemetry conventions for messaging clients.
 //!
-//! tim's frames have no room for a trace context, so a message's trace begins anew at the server.
-//! No span holds an account or content.
+//! tim frames have no field for a trace context, so the server starts a new trace for each message. No span holds an
+//! account or content.
 
 use tim_wire::TimMessage;
 use tim_wire::structs::{message_kind, operation};
 use tracing::Span;
 
-/// A messaging span; its name must be known when compiling.
+/// Creates a messaging span. Its name must be known at compile time.
 macro_rules! span {
     ($operation:literal, $kind:literal, $template:literal) => {
         tracing::info_span!(
@@ -23,7 +23,7 @@ macro_rules! span {
     };
 }
 
-/// Where a message goes, in the four classes that have a name.
+/// The class of a message's destination.
 enum Template {
     Direct,
     Room,
@@ -40,7 +40,7 @@ fn template(message: &TimMessage) -> Template {
     }
 }
 
-/// From sending to the outcome.
+/// Returns the span from sending a message to its outcome.
 pub(crate) fn send(message: &TimMessage) -> Span {
     match template(message) {
         Template::Direct => span!("send", "producer", "direct"),
@@ -50,7 +50,7 @@ pub(crate) fn send(message: &TimMessage) -> Span {
     }
 }
 
-/// Handing a delivery to the application.
+/// Returns the span for passing a delivery to the application.
 pub(crate) fn process(message: &TimMessage) -> Span {
     match template(message) {
         Template::Direct => span!("process", "consumer", "direct"),

@@ -1,4 +1,4 @@
-//! A byte stream to an address, in the clear or with TLS.
+//! A byte stream to an address, with or without TLS.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,6 @@ use tokio_rustls::client::TlsStream;
 
 use crate::{Address, ConnectError, Server};
 
-/// The stream.
 #[derive(Debug)]
 pub(crate) enum Transport {
     Plain(TcpStream),
@@ -20,7 +19,7 @@ pub(crate) enum Transport {
 }
 
 impl Transport {
-    /// Opens it. The caller limits the time.
+    /// Connects. The caller applies the timeout.
     pub(crate) async fn open(server: &Server, address: &Address) -> Result<Self, ConnectError> {
         let unreachable = |source| ConnectError::Unreachable {
             address: address.clone(),
@@ -38,7 +37,7 @@ impl Transport {
         let stream = TcpStream::connect((address.host(), address.port()))
             .await
             .map_err(unreachable)?;
-        // Frames are small and people wait for them.
+        // Frames are small and latency-sensitive.
         stream.set_nodelay(true).map_err(unreachable)?;
         let Some(tls) = tls else {
             return Ok(Self::Plain(stream));

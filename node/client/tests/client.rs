@@ -1,4 +1,4 @@
-//! The client against a server that does what each test writes.
+//! Tests of the client against a scripted server.
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 #![allow(clippy::panic, reason = "a test stops at the first surprise")]
 
@@ -127,7 +127,7 @@ async fn registers_and_asks_for_a_token() {
         let (token, ()) = tokio::join!(tim_client::token(&place, &credentials, encoding), answering);
         assert_eq!(token.unwrap().number, Some(Token::Number(7)));
     }
-    // The reference answers some requests with nothing at all.
+    // Upstream tim sends an empty response to some requests.
     let nothing = server.answer_http(|_| Vec::new());
     let (refused, ()) = tokio::join!(
         tim_client::register(&place, &credentials, Encoding::Thrift),
@@ -137,7 +137,7 @@ async fn registers_and_asks_for_a_token() {
 }
 
 #[tokio::test]
-async fn the_answer_to_a_registration_has_a_limit_of_its_own() {
+async fn registration_response_has_its_own_timeout() {
     let server = FakeServer::start().await;
     let connect_timeout = Duration::from_millis(200);
     let place = Server {
@@ -174,7 +174,7 @@ async fn the_answer_to_a_registration_has_a_limit_of_its_own() {
 async fn takes_the_next_address_when_one_is_dead() {
     let (dead, alive) = (FakeServer::start().await, FakeServer::start().await);
     dead.stop();
-    // Aborting is not yet closing: only a refused connection proves that nobody listens.
+    // Aborting does not close the listener at once. Only a refused connection proves that it is closed.
     while tokio::net::TcpStream::connect((dead.address.host(), dead.address.port()))
         .await
         .is_ok()
@@ -188,7 +188,7 @@ async fn takes_the_next_address_when_one_is_dead() {
 }
 
 #[tokio::test]
-async fn a_login_at_a_bad_time_is_refused_for_what_the_close_says() {
+async fn transient_login_refusal_is_read_from_the_close_frame() {
     let server = FakeServer::start().await;
     let connecting = tokio::spawn(Client::connect(options(&[&server])));
     let mut session = server.accept().await;
@@ -228,7 +228,7 @@ async fn a_refused_login_is_not_tried_elsewhere() {
 }
 
 #[tokio::test]
-async fn confirms_what_it_shows_and_shows_it_once() {
+async fn confirms_deliveries_and_filters_duplicates() {
     let server = FakeServer::start().await;
     let (_client, mut events, mut session) = connect(&server, options(&[&server])).await;
     for sync_id in 1..=2 {
@@ -245,7 +245,7 @@ async fn confirms_what_it_shows_and_shows_it_once() {
 }
 
 #[tokio::test]
-async fn confirms_late_or_when_told() {
+async fn confirms_after_a_delay_or_on_request() {
     let server = FakeServer::start().await;
     let late = Options {
         confirm: Confirm::After(Duration::from_millis(20)),
@@ -276,7 +276,7 @@ async fn confirms_late_or_when_told() {
 }
 
 #[tokio::test]
-async fn after_a_break_unfinished_messages_go_again_in_order_with_their_ids() {
+async fn reconnect_resends_pending_messages_in_order_with_their_ids() {
     let (first, second) = (FakeServer::start().await, FakeServer::start().await);
     let (client, mut events, mut session) = connect(&first, options(&[&first, &second])).await;
     let mut receipts = Vec::new();
@@ -309,7 +309,7 @@ async fn after_a_break_unfinished_messages_go_again_in_order_with_their_ids() {
 async fn a_draining_server_is_left_without_waiting() {
     let (draining, other) = (FakeServer::start().await, FakeServer::start().await);
     let mut options = options(&[&draining, &other]);
-    // Longer than the test may take: only an attempt without waiting gets through.
+    // Longer than the test may take, so only an attempt without a delay can succeed.
     let hour = Duration::from_secs(3600);
     options.reconnect = options.reconnect.map(|policy| tim_client::ReconnectPolicy {
         wait_min: hour,
@@ -328,7 +328,7 @@ async fn a_draining_server_is_left_without_waiting() {
 }
 
 #[tokio::test]
-async fn gives_up_when_told_to() {
+async fn stops_reconnecting_at_the_attempt_limit() {
     let server = FakeServer::start().await;
     let mut options = options(&[&server]);
     options.reconnect = options.reconnect.map(|policy| tim_client::ReconnectPolicy {
@@ -339,7 +339,7 @@ async fn gives_up_when_told_to() {
     let receipt = client.submit(to_bob("never answered")).await.unwrap();
     drop(session);
     for _ in 0..2 {
-        // Accepted and dropped before the answer to the login.
+        // Accept, and drop the connection before the login response.
         drop(server.accept().await);
     }
     let mut last = None;
@@ -355,7 +355,7 @@ async fn gives_up_when_told_to() {
 }
 
 #[tokio::test]
-async fn without_reconnecting_a_break_is_the_end() {
+async fn disconnect_is_final_without_a_reconnect_policy() {
     let server = FakeServer::start().await;
     let (_client, mut events, session) = connect(
         &server,
@@ -387,7 +387,7 @@ async fn a_forced_logout_is_final() {
 }
 
 #[tokio::test]
-async fn rejections_time_outs_and_sizes_are_told_apart() {
+async fn rejection_timeout_and_size_errors_are_distinct() {
     let server = FakeServer::start().await;
     let (client, _events, mut session) = connect(&server, options(&[&server])).await;
     let (outcome, ()) = tokio::join!(client.send_text("bob-id", "no"), async {
@@ -415,7 +415,7 @@ async fn rejections_time_outs_and_sizes_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_message_that_the_server_finds_too_large_is_refused_and_the_others_go_on() {
+async fn only_the_message_too_large_for_the_server_fails() {
     let server = FakeServer::start().await;
     let (client, _events, mut session) = connect(&server, options(&[&server])).await;
     let mut receipts = Vec::new();
@@ -451,7 +451,7 @@ async fn a_message_that_the_server_finds_too_large_is_refused_and_the_others_go_
             .starts_with("TIM-P107 limits.frame_bytes_max is 4096"),
         "{refused}"
     );
-    // A frame that is not sent again is nobody's fault.
+    // If the oversized frame is not a resent message, no message is rejected for it.
     let receipt = client.submit(to_bob("innocent")).await.unwrap();
     client
         .send_stream("bob-id", Bytes::from(vec![0; 5_000]))
@@ -508,7 +508,7 @@ async fn other_requests_reach_the_server() {
 }
 
 #[tokio::test]
-async fn history_is_answered_refused_or_given_up() {
+async fn history_request_succeeds_is_refused_or_times_out() {
     let server = FakeServer::start().await;
     let (client, _events, mut session) = connect(&server, options(&[&server])).await;
     let (page, ()) = tokio::join!(client.history("bob-id", None, 10), async {
@@ -557,7 +557,7 @@ async fn pings_and_leaves_a_silent_server() {
 }
 
 #[tokio::test]
-async fn an_application_that_takes_nothing_stops_the_reading_and_loses_nothing() {
+async fn stalled_application_pauses_reading_without_loss() {
     let server = FakeServer::start().await;
     let mut options = options(&[&server]);
     options.limits.events_max = 2;
@@ -612,7 +612,7 @@ async fn the_number_of_messages_in_flight_is_bounded() {
 }
 
 #[tokio::test]
-async fn of_many_requests_that_wait_at_once_none_is_lost() {
+async fn no_queued_request_is_lost() {
     const REQUESTS: usize = 500;
     let server = FakeServer::start().await;
     let mut options = options(&[&server]);
@@ -630,7 +630,7 @@ async fn of_many_requests_that_wait_at_once_none_is_lost() {
 }
 
 #[tokio::test]
-async fn closing_writes_what_is_left_and_says_goodbye() {
+async fn close_flushes_and_sends_a_close_frame() {
     let server = FakeServer::start().await;
     let (client, mut events, mut session) = connect(&server, options(&[&server])).await;
     let receipt = client.submit(to_bob("last words")).await.unwrap();
@@ -646,7 +646,7 @@ async fn closing_writes_what_is_left_and_says_goodbye() {
 }
 
 #[tokio::test]
-async fn dropping_all_handles_says_goodbye_too() {
+async fn dropping_all_handles_sends_a_close_frame() {
     let server = FakeServer::start().await;
     let (client, mut events, mut session) = connect(&server, options(&[&server])).await;
     drop(client);

@@ -1,4 +1,4 @@
-//! `wss`: the client trusts whom it is told to trust, and nobody else.
+//! `wss`: the client trusts only the configured certificates.
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_tungstenite::tungstenite::Message;
 
-/// A certificate for localhost: as the server holds it, and as text.
+/// A certificate for localhost, in DER and PEM.
 struct Certificate {
     held: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
@@ -32,7 +32,7 @@ fn certificate() -> Certificate {
     }
 }
 
-/// Lets one client log in, if it gets that far.
+/// Accepts one client's login, if its handshake succeeds.
 async fn serve_one(listener: TcpListener, acceptor: TlsAcceptor) -> Option<()> {
     let (stream, _) = listener.accept().await.unwrap();
     let stream = acceptor.accept(stream).await.ok()?;
@@ -90,7 +90,7 @@ async fn another_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn without_trust_nothing_is_even_tried() {
+async fn wss_without_trusted_certificates_fails_before_connecting() {
     let refused = connect(None, &certificate()).await;
     assert!(
         matches!(refused, Err(ConnectError::NoTrust { .. })),
@@ -99,7 +99,7 @@ async fn without_trust_nothing_is_even_tried() {
 }
 
 #[test]
-fn text_without_a_certificate_is_no_trust() {
+fn pem_without_a_certificate_is_refused() {
     let server = || Server::at(["wss://localhost:1".parse().unwrap()]);
     let refused = |pem: &str| server().trusting(pem.as_bytes()).unwrap_err().to_string();
     assert_eq!(refused("nothing"), "no PEM certificate found");

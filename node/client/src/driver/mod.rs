@@ -1,4 +1,4 @@
-//! The one task of a client: it owns the socket and the clock, and asks the session what to do.
+//! A client's only task. It owns the socket and the clock, and drives the session state machine.
 
 mod serve;
 
@@ -23,19 +23,19 @@ use crate::{CloseReason, Confirmation, ConnectError, Event, Options, RequestErro
 /// Stands in for the index of the address in use while there is no connection.
 pub(crate) const DISCONNECTED: usize = usize::MAX;
 
-/// What the handle asks for.
+/// A command from the client's handle.
 #[derive(Debug)]
 pub(crate) enum Order {
-    /// Send and keep until the outcome.
+    /// Send a message, and keep it until its outcome.
     Send(Outgoing),
-    /// Send now or never.
+    /// Send a frame once, without resending it.
     Frame(Bytes),
-    /// Ask for history.
+    /// Request history.
     History {
         request: TimReq,
         waiting: Waiting<Vec<TimMessage>>,
     },
-    /// Ask for something of a virtual room.
+    /// Run an operation on a virtual room.
     VirtualRoom {
         request: TimReq,
         waiting: Waiting<TimAck>,
@@ -50,11 +50,11 @@ pub(crate) enum Order {
     Confirm(Confirmation),
     /// See [`Session::report_duplicates`].
     ReportDuplicates,
-    /// End.
+    /// Close the client.
     Close(oneshot::Sender<()>),
 }
 
-/// Logs in, starts the task, and gives the account id.
+/// Logs in, starts the task, and returns the account ID.
 pub(crate) async fn start(
     options: Options,
     login: Login,
@@ -94,11 +94,11 @@ struct Driver {
     address: usize,
     orders: mpsc::Receiver<Order>,
     events: mpsc::Sender<Event>,
-    /// Told to the handles.
+    /// The index of the address in use, shared with the handles.
     connected: Arc<AtomicUsize>,
     /// Connections in a row that broke within [`QUICK_BREAK`].
     quick_breaks: u32,
-    /// Who waits for the goodbye.
+    /// Notified once the connection has closed.
     closing: Option<oneshot::Sender<()>>,
 }
 
@@ -146,7 +146,7 @@ impl Driver {
         self.end(reason).await;
     }
 
-    /// Another connection after a break, or why there is none.
+    /// Reconnects after a disconnect, or returns why the client must end.
     async fn find_another(&mut self, ended: Ended) -> Result<Socket, CloseReason> {
         let (reason, draining) = match ended {
             Ended::ByApplication => return Err(CloseReason::ByApplication),
@@ -165,7 +165,7 @@ impl Driver {
         let addresses = self.options.server.addresses.len();
         let mut backoff = Backoff::new(policy, addresses, self.address)
             .draining(draining)
-            // One may happen to anybody.
+            // A single short-lived connection does not increase the backoff.
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
         let mut reason = reason;
         let mut refused = vec![false; self.login.host_count()];
@@ -202,7 +202,7 @@ impl Driver {
         });
     }
 
-    /// Waits and connects, and meanwhile serves the application as well as it can be without a connection.
+    /// Waits and connects, and meanwhile handles the commands that need no connection.
     async fn attempt(
         &mut self,
         attempt: Attempt,
@@ -232,7 +232,7 @@ impl Driver {
         }
     }
 
-    /// What can be done without a connection: messages wait for the next one, the rest is refused.
+    /// Handles a command while disconnected. Messages wait for the next connection, and other requests fail.
     fn take_offline(&mut self, order: Order) {
         match order {
             Order::Send(outgoing) => self.session.send(outgoing, false, Instant::now()),
@@ -244,7 +244,7 @@ impl Driver {
         }
     }
 
-    /// Hands over what is left, as far as the application takes it in time.
+    /// Delivers the remaining events, as far as the application takes them within the close timeout.
     async fn end(mut self, reason: CloseReason) {
         self.session.output.events.push_back(Event::Closed(reason));
         let handing_over = async {
@@ -254,7 +254,7 @@ impl Driver {
                 }
             }
         };
-        // An application that stopped taking events does not keep the task alive; it sees the queue end.
+        // An application that has stopped taking events must not keep the task alive. It sees the queue end.
         let _ = tokio::time::timeout(self.options.limits.close_timeout, handing_over).await;
         if let Some(done) = self.closing.take() {
             let _ = done.send(());
@@ -262,15 +262,14 @@ impl Driver {
     }
 }
 
-/// A connection that lives shorter than this tells of more trouble to come, as when two devices keep
-/// throwing each other out.
+/// A connection that ends sooner suggests a recurring problem, such as two devices that keep evicting each other.
 const QUICK_BREAK: Duration = Duration::from_secs(5);
 
 /// How long to sleep when nothing is due.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// Gives the application its events, as many as it has room for and at least one; throws them away when it
-/// wants none. May be dropped at any time.
+/// Waits for room, and passes as many events as fit to the application. Discards them if it has dropped its receiver.
+/// Cancel-safe.
 async fn hand_over(application: &mpsc::Sender<Event>, events: &mut VecDeque<Event>) {
     match application.reserve().await {
         Ok(permit) => {
@@ -283,7 +282,7 @@ async fn hand_over(application: &mpsc::Sender<Event>, events: &mut VecDeque<Even
     }
 }
 
-/// Gives the application as many events as it has room for.
+/// Passes as many events as fit to the application, without waiting.
 fn hand_over_now(application: &mpsc::Sender<Event>, events: &mut VecDeque<Event>) {
     while !events.is_empty() {
         let Ok(permit) = application.try_reserve() else {

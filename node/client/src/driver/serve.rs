@@ -1,8 +1,8 @@
 //! Serves one connection until it ends.
 //!
-//! Reading and writing go on side by side: a server that is slow to read must not keep us from reading, or
-//! both would wait for ever. While the application leaves events lying, nothing is read; while the socket
-//! takes no frames, no orders are taken. So every queue is bounded.
+//! Reading and writing run concurrently, or a server that is slow to read could deadlock with this client. Reading
+//! pauses while the application's event queue is full, and commands pause while the socket accepts no frames, so every
+//! queue is bounded.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -23,9 +23,9 @@ use super::{Driver, Order, hand_over, hand_over_now};
 use crate::connection::{Socket, message_bytes};
 use crate::session::Output;
 
-/// Orders taken at once before the socket gets its turn.
+/// Commands handled before the socket is polled again.
 const ORDERS_PER_TURN: usize = 64;
-/// Frames waiting to be written at which no more orders are taken.
+/// No further commands are taken while this many frames wait to be written.
 const FRAMES_MAX: usize = 256;
 
 /// How a connection ended.
@@ -34,7 +34,7 @@ pub(super) enum Ended {
     ForcedLogout,
     Lost {
         reason: String,
-        /// The server said it is going away.
+        /// The server announced that it is going away.
         draining: bool,
     },
 }
@@ -48,17 +48,17 @@ impl Ended {
     }
 }
 
-/// Says now and then that we are there, and notices when nobody answers.
+/// Sends periodic pings, and detects an unresponsive server.
 struct Heartbeat {
     interval: Duration,
     next: Instant,
-    /// Pings since the last frame of the server.
+    /// Pings since the last frame from the server.
     silent: u32,
     silent_max: u32,
 }
 
 impl Heartbeat {
-    /// Whether the connection is still alive; queues a ping when one is due.
+    /// Queues a ping if one is due. Returns whether the connection is still alive.
     fn beat(&mut self, encoding: Encoding, frames: &mut VecDeque<Bytes>) -> bool {
         let now = Instant::now();
         if now < self.next {
@@ -117,7 +117,7 @@ impl Driver {
         }
     }
 
-    /// The alarm only ever moves when it has to: timers cost more than frames.
+    /// Resets the timer only when necessary, because that costs more than handling a frame.
     fn set_alarm(&self, mut alarm: Pin<&mut Sleep>, heartbeat: Instant) {
         let due = self
             .session
@@ -128,7 +128,7 @@ impl Driver {
         }
     }
 
-    /// Takes what the socket gave; says how the connection ended, if it did.
+    /// Handles the result of a read. Returns how the connection ended, if it did.
     fn receive(&mut self, message: Option<Result<Message, Error>>) -> Option<Ended> {
         let message = match message {
             Some(Ok(Message::Close(frame))) => {
@@ -159,7 +159,7 @@ impl Driver {
         self.session.output.forced_logout.then_some(Ended::ForcedLogout)
     }
 
-    /// Takes an order, and others that wait already; says whether it was the last.
+    /// Handles a command and those queued behind it. Returns whether the client is closing.
     fn take(&mut self, order: Option<Order>) -> bool {
         let Some(mut order) = order else {
             return true;
@@ -181,7 +181,7 @@ impl Driver {
                     return true;
                 }
             }
-            // An order that is taken out of the queue is carried out: none is taken for after the last turn.
+            // A dequeued command must be handled, so none is dequeued in the last iteration.
             match (further > 0).then(|| self.orders.try_recv()) {
                 Some(Ok(next)) => order = next,
                 _ => break,
@@ -190,20 +190,19 @@ impl Driver {
         false
     }
 
-    /// Writes what is left and closes, within the time for it.
+    /// Writes the remaining frames and closes, within the close timeout.
     async fn say_goodbye(&mut self, sink: &mut SplitSink<Socket, Message>) {
         let frames = &mut self.session.output.frames;
         let goodbye = async {
             write(sink, frames, &mut true).await?;
             sink.close().await
         };
-        // The server notices a missing goodbye as well.
+        // The server also notices a connection that ends without a close frame.
         let _ = timeout(self.options.limits.close_timeout, goodbye).await;
     }
 }
 
-/// Writes frames as the socket takes them, and flushes. May be dropped at any time: what was not written
-/// is still in `frames`.
+/// Writes frames as the socket accepts them, and flushes. Cancel-safe: unwritten frames stay in `frames`.
 async fn write(
     sink: &mut SplitSink<Socket, Message>,
     frames: &mut VecDeque<Bytes>,

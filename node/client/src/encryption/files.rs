@@ -10,7 +10,7 @@ use super::{Encryption, Error, message};
 use crate::messenger::{Chat, TransferError, shorten_name};
 
 pub(super) const BUFFER_BYTES: usize = 64 << 10;
-/// What the server learns in place of a file's name and type.
+/// The name and type that the server sees instead of the file's own.
 const UPLOAD_NAME: &str = "encrypted";
 const UPLOAD_TYPE: &str = "application/octet-stream";
 

@@ -92,7 +92,7 @@ impl Client {
         .await
     }
 
-    /// Pins or unpins a message for everybody in the conversation.
+    /// Pins or unpins a message for all members of the conversation.
     ///
     /// # Errors
     /// As [`Self::call`].

@@ -1,12 +1,12 @@
-//! Remembers which messages were shown: a delivery may come again, with the same id, until its
-//! confirmation is durable at the server.
+//! Filters out duplicate deliveries. The server may redeliver a message, with the same ID, until its confirmation is
+//! durable.
 
 use std::collections::{HashSet, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
 
 use tim_wire::TimMessage;
 
-/// The last messages shown, as keyed hashes: small, and not to be provoked into collisions.
+/// The most recent messages, as keyed hashes, which are small and resist deliberate collisions.
 #[derive(Debug)]
 pub(crate) struct Duplicates {
     capacity: usize,
@@ -16,7 +16,7 @@ pub(crate) struct Duplicates {
 }
 
 impl Duplicates {
-    /// Remembers up to `capacity` messages; with 0 everything is news.
+    /// Tracks up to `capacity` messages. 0 disables the filter.
     pub(crate) fn new(capacity: usize) -> Self {
         Self {
             capacity,
@@ -26,7 +26,7 @@ impl Duplicates {
         }
     }
 
-    /// Whether the message was not shown before; from now on it was. A message without an id is always news.
+    /// Records a message, and returns whether it is new. A message without an ID is always new.
     pub(crate) fn is_news(&mut self, message: &TimMessage, own_node: &str) -> bool {
         let Some(id) = message.id.filter(|_| self.capacity > 0) else {
             return true;
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_is_no_news_but_another_peers_same_id_is() {
+    fn duplicates_are_detected_per_peer() {
         let mut duplicates = Duplicates::new(10);
         assert!(duplicates.is_news(&message("bob", 1), "me"));
         assert!(!duplicates.is_news(&message("bob", 1), "me"));
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_the_oldest_is_forgotten() {
+    fn oldest_message_is_evicted_at_capacity() {
         let mut duplicates = Duplicates::new(3);
         for id in 0..100 {
             assert!(duplicates.is_news(&message("bob", id), "me"));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn switched_off_everything_is_news() {
+    fn zero_capacity_disables_the_filter() {
         let mut duplicates = Duplicates::new(0);
         assert!(duplicates.is_news(&message("bob", 1), "me"));
         assert!(duplicates.is_news(&message("bob", 1), "me"));

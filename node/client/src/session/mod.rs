@@ -1,5 +1,5 @@
-//! What frames mean and what waits for an answer. Pure: frames, calls and the time go in; frames, events
-//! and confirmations to make later come out in [`Output`].
+//! The client's protocol state machine, without I/O. Frames, calls and the time go in. Frames, events and delayed
+//! confirmations come out in [`Output`].
 
 mod calls;
 mod duplicates;
@@ -29,16 +29,16 @@ pub(crate) use self::questions::Waiting;
 use crate::options::{Confirm, Options};
 use crate::{Confirmation, Event, Rejection, telemetry};
 
-/// What the driver has to do.
+/// The driver's pending actions.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    /// To write, in order.
+    /// Frames to write, in order.
     pub(crate) frames: VecDeque<Bytes>,
-    /// To hand over, in order.
+    /// Events for the application, in order.
     pub(crate) events: VecDeque<Event>,
-    /// To write when their time has come, in order of time.
+    /// Frames to write later, ordered by time.
     pub(crate) later: VecDeque<(Instant, Bytes)>,
-    /// The server logged us out for good.
+    /// The server has logged the client out, so it must not reconnect.
     pub(crate) forced_logout: bool,
 }
 
@@ -47,21 +47,21 @@ pub(crate) struct Output {
 pub(crate) struct Session {
     encoding: Encoding,
     confirm: Confirm,
-    /// The account logged in to.
+    /// The logged-in account.
     node: String,
-    /// Number of the present connection.
+    /// The number of the current connection.
     connection: u64,
     outbox: Outbox,
     histories: Questions<Vec<TimMessage>>,
-    /// What has come of an answer of several frames.
+    /// The messages so far of a history response that spans several frames.
     page: Vec<TimMessage>,
     room_operations: Questions<TimAck>,
     calls: Calls,
     duplicates: Duplicates,
     reports_duplicates: bool,
-    /// Length of the largest frame that went out on this connection and is not kept for the next one.
+    /// Length of the largest frame sent on this connection that is not kept for resending.
     largest_sent_once: usize,
-    /// Why the server could not read on, if it has said so.
+    /// The server's reason for failing to read a frame, if it has sent one.
     unreadable: Option<Rejection>,
     pub(crate) output: Output,
 }
@@ -86,7 +86,7 @@ impl Session {
         }
     }
 
-    /// Logged in: what has no outcome yet goes out again, in order, ahead of anything newer.
+    /// Handles a login. Unacknowledged messages are resent in order, before any newer one.
     pub(crate) fn connected(&mut self, node: String) {
         self.connection += 1;
         self.largest_sent_once = 0;
@@ -97,7 +97,7 @@ impl Session {
         self.output.events.push_back(Event::Connected { node });
     }
 
-    /// The connection is gone, and with it what only it could answer.
+    /// Handles a disconnect, and fails the requests that only that connection could answer.
     pub(crate) fn disconnected(&mut self) {
         self.output.frames.clear();
         self.output.later.clear();
@@ -121,8 +121,8 @@ impl Session {
         self.output.frames.push_back(frame);
     }
 
-    /// The server closes the connection over a frame that is larger than it takes. It does not say which one; the largest is
-    /// too large in any case. A message must not be sent again then: the next connection would end by it as well.
+    /// Handles a close because of an oversized frame. The server does not identify the frame, but the largest one is
+    /// certainly too large. If that is a message, it must not be resent, or it would end the next connection too.
     pub(crate) fn frame_was_too_large(&mut self) {
         let reason = self.unreadable.take().unwrap_or_else(|| Rejection {
             number: ErrorCode::Parameters.number(),
@@ -131,7 +131,7 @@ impl Session {
         self.outbox.refuse_largest(self.largest_sent_once, reason);
     }
 
-    /// Asks for history.
+    /// Requests history.
     pub(crate) fn request_history(
         &mut self,
         request: &TimReq,
@@ -145,7 +145,7 @@ impl Session {
         self.histories.push(waiting, now);
     }
 
-    /// Asks for something of a virtual room.
+    /// Sends an operation on a virtual room.
     pub(crate) fn operate_room(&mut self, request: &TimReq, waiting: Waiting<TimAck>, now: Instant) {
         let payload = request.encode_payload(self.encoding);
         self.output
@@ -160,7 +160,7 @@ impl Session {
         self.calls.push(id, waiting, now);
     }
 
-    /// Confirms a delivery, unless it came by an earlier connection.
+    /// Confirms a delivery, unless it arrived on an earlier connection.
     pub(crate) fn confirm(&mut self, confirmation: Confirmation) {
         if confirmation.connection == self.connection {
             self.output
@@ -175,7 +175,7 @@ impl Session {
         self.reports_duplicates = true;
     }
 
-    /// When [`Self::tick`] has something to do at the earliest.
+    /// Returns when [`Self::tick`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let later = self.output.later.front().map(|(time, _)| *time);
         let questions = [self.histories.deadline(), self.room_operations.deadline()];
@@ -183,7 +183,7 @@ impl Session {
         questions.into_iter().chain(others).flatten().min()
     }
 
-    /// Gives up what took too long, and makes the confirmations that are due.
+    /// Expires timed-out messages and requests, and sends the confirmations that are due.
     pub(crate) fn tick(&mut self, now: Instant) {
         self.outbox.expire(now);
         self.histories.expire(now);
@@ -194,10 +194,10 @@ impl Session {
         }
     }
 
-    /// Takes a frame of the server.
+    /// Handles a frame from the server.
     ///
     /// # Errors
-    /// When it cannot be read: then the server speaks another protocol, and the connection is of no use.
+    /// The frame is malformed. The server then speaks another protocol, and the connection is unusable.
     pub(crate) fn receive(&mut self, frame: Bytes, now: Instant) -> Result<(), DecodeError> {
         let frame = ServerFrame::parse(frame)?;
         let event = match frame.command() {
@@ -208,7 +208,7 @@ impl Session {
             Some(Command::PullMessages) => {
                 let list: TimMessageList = self.decode(&frame)?;
                 self.page.extend(list.message_list.unwrap_or_default());
-                // The id says how many frames follow.
+                // The ID is the number of frames that follow.
                 if list.id.is_none() {
                     self.histories.answered(Ok(std::mem::take(&mut self.page)));
                 }
@@ -257,7 +257,7 @@ impl Session {
                 self.room_operations.answered(answer)
             }
             None if u8::try_from(ack.tim_type) == Ok(extension::COMMAND) => self.calls.acknowledged(&ack),
-            // Of no command: what was sent could not be read. The connection ends behind it.
+            // An error without a command means that the server could not read a frame. A close follows.
             None if !ack.ok => {
                 self.unreadable = Some(Rejection::of(&ack));
                 false
@@ -297,7 +297,7 @@ impl Session {
             self.output.events.push_back(event);
             self.settle_automatically(confirmation, now);
         } else {
-            // Shown before: only the confirmation was lost.
+            // A duplicate: only the confirmation was lost.
             self.settle_duplicate(confirmation, now);
         }
         Ok(())
@@ -310,7 +310,7 @@ impl Session {
         let was_empty = messages.is_empty();
         messages.retain(|message| {
             let is_news = self.duplicates.is_news(message, &self.node);
-            // An own message whose echo went down with a connection comes in here instead.
+            // An own message whose echo was lost with a connection arrives here instead.
             let own = !self.node.is_empty() && message.from_node() == Some(&self.node);
             !(own && self.outbox.echoed(message)) && is_news
         });
@@ -333,7 +333,7 @@ impl Session {
         })
     }
 
-    /// Confirms what the application gets to see, unless it wants to do so itself.
+    /// Confirms a delivery, unless the application does so itself.
     fn settle_automatically(&mut self, confirmation: Option<Confirmation>, now: Instant) {
         if self.confirm != Confirm::ByApplication {
             self.settle(confirmation, now);
@@ -351,7 +351,7 @@ impl Session {
         }
     }
 
-    /// Confirms, at once or as late as told.
+    /// Confirms a delivery, at once or after the configured delay.
     fn settle(&mut self, confirmation: Option<Confirmation>, now: Instant) {
         let Some(confirmation) = confirmation else {
             return;
@@ -364,7 +364,7 @@ impl Session {
     }
 }
 
-/// Raw frames have no structure that could be wrong, but for their separator.
+/// Converts a big-data frame into an event. Only its separator can be invalid.
 fn big_data(command: Command, frame: ServerFrame) -> Event {
     match BigData::parse_from_server(command, &frame.payload) {
         Some(stream) if command == Command::BigBinaryStream => Event::BinaryStream(stream),

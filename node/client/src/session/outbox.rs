@@ -11,18 +11,18 @@ use tracing::Span;
 
 use crate::{Rejection, SendError, Sent};
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
-    /// Its id, by which echo and message find each other.
+    /// Its ID, which matches it with its echo.
     pub(crate) id: i64,
-    /// The command it goes by, which a rejection names.
+    /// Its command, which a rejection names.
     pub(crate) tim_type: i8,
-    /// The frame; sent again it is the same to the byte, so that the server knows it.
+    /// The frame. It is resent byte for byte, so that the server recognises the duplicate.
     pub(crate) frame: Bytes,
-    /// Who waits for the outcome.
+    /// Receives the outcome.
     pub(crate) receipt: oneshot::Sender<Result<Sent, SendError>>,
-    /// From sending to the outcome.
+    /// The span from sending to the outcome.
     pub(crate) span: Span,
 }
 
@@ -31,7 +31,7 @@ impl Outgoing {
         if let Err(error) = &outcome {
             self.span.record("error.type", error_type(error));
         }
-        // Nobody has to wait for it.
+        // The receipt may have been dropped.
         let _ = self.receipt.send(outcome);
     }
 }
@@ -46,11 +46,10 @@ fn error_type(error: &SendError) -> &'static str {
     }
 }
 
-/// All of them.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     timeout: Duration,
-    /// All have the same limit of time, so the first ends first.
+    /// All have the same timeout, so the first expires first.
     waiting: VecDeque<(Instant, Outgoing)>,
 }
 
@@ -66,12 +65,12 @@ impl Outbox {
         self.waiting.push_back((now + self.timeout, outgoing));
     }
 
-    /// The frames of all, in order.
+    /// Returns all frames, in order.
     pub(crate) fn frames(&self) -> impl Iterator<Item = Bytes> + '_ {
         self.waiting.iter().map(|(_, outgoing)| outgoing.frame.clone())
     }
 
-    /// Takes the echo of one of them; says whether it was one.
+    /// Completes the message that this is the echo of. Returns whether there was one.
     pub(crate) fn echoed(&mut self, message: &TimMessage) -> bool {
         let Some(id) = message.id else {
             return false;
@@ -84,10 +83,10 @@ impl Outbox {
         self.end(|outgoing| outgoing.id == id, Ok(sent))
     }
 
-    /// Takes a rejection; says whether it was of one of them.
+    /// Fails the message that this ack rejects. Returns whether there was one.
     ///
-    /// Our server names the message's id in `t2`. The reference names nothing; there the oldest message
-    /// of that command is meant, as it answers errors in order.
+    /// TimCluster puts the message's ID in `t2`. Upstream tim sends no ID but reports errors in order, so the ack then
+    /// concerns the oldest message of that command.
     pub(crate) fn rejected(&mut self, ack: &TimAck) -> bool {
         let outcome = Err(SendError::Rejected(Rejection::of(ack)));
         match ack.t2 {
@@ -96,7 +95,7 @@ impl Outbox {
         }
     }
 
-    /// Refuses the largest message, unless a frame that is not here was larger.
+    /// Fails the largest message, unless a frame outside the outbox was larger.
     pub(crate) fn refuse_largest(&mut self, largest_elsewhere: usize, mut reason: Rejection) {
         let largest = self
             .waiting
@@ -132,7 +131,7 @@ impl Outbox {
     }
 }
 
-/// At the end nobody is left waiting.
+/// Fails all remaining messages, so that no receipt waits forever.
 impl Drop for Outbox {
     fn drop(&mut self) {
         for (_, outgoing) in self.waiting.drain(..) {

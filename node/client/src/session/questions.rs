@@ -1,4 +1,4 @@
-//! Questions of one kind that wait for their answers. Answers carry no id and come in order.
+//! Pending requests of one kind. Their responses carry no ID and arrive in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,15 +8,14 @@ use tokio::time::Instant;
 
 use crate::{Rejection, RequestError};
 
-/// Who waits.
+/// Receives a request's result.
 pub(crate) type Waiting<T> = oneshot::Sender<Result<T, RequestError>>;
 
-/// All of them.
 #[derive(Debug)]
 pub(crate) struct Questions<T> {
     timeout: Duration,
-    /// A question that was given up stays, without its asker, so that a late answer is not taken for the
-    /// next one's.
+    /// A timed-out request keeps its slot, without its receiver, so that a late response is not matched with the next
+    /// request.
     waiting: VecDeque<(Instant, Option<Waiting<T>>)>,
 }
 
@@ -32,7 +31,7 @@ impl<T> Questions<T> {
         self.waiting.push_back((now + self.timeout, Some(waiting)));
     }
 
-    /// Takes the next answer; says whether anybody had asked.
+    /// Completes the oldest request. Returns whether there was one.
     pub(crate) fn answered(&mut self, answer: Result<T, Rejection>) -> bool {
         let Some((_, waiting)) = self.waiting.pop_front() else {
             return false;
@@ -67,7 +66,7 @@ impl<T> Questions<T> {
 
 fn tell<T>(waiting: Option<Waiting<T>>, answer: Result<T, RequestError>) {
     if let Some(waiting) = waiting {
-        // Nobody has to wait for it.
+        // The caller may have stopped waiting.
         let _ = waiting.send(answer);
     }
 }

@@ -1,4 +1,4 @@
-//! The session against hand-made frames, without socket or clock.
+//! Tests of the session with constructed frames, without a socket or clock.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ fn an_echo_ends_its_message_and_no_other() {
 }
 
 #[test]
-fn the_same_id_from_somebody_else_is_not_an_echo() {
+fn same_id_from_another_account_is_not_an_echo() {
     let mut session = session(|_| {});
     let mut outcome = send(&mut session, 1, Instant::now());
     receive(&mut session, Command::Message, Some(9), &message_from("bob", 1));
@@ -93,7 +93,7 @@ fn the_same_id_from_somebody_else_is_not_an_echo() {
 }
 
 #[test]
-fn what_another_device_sent_is_an_echo_event() {
+fn message_from_another_own_device_is_an_echo_event() {
     let mut session = session(|_| {});
     receive(&mut session, Command::Message, None, &message_from("me-id", 5));
     assert_eq!(
@@ -103,7 +103,7 @@ fn what_another_device_sent_is_an_echo_event() {
 }
 
 #[test]
-fn a_rejection_names_its_message_or_means_the_oldest() {
+fn rejection_fails_the_named_or_else_the_oldest_message() {
     let mut session = session(|_| {});
     let now = Instant::now();
     let mut outcomes: Vec<_> = (1..=3).map(|id| send(&mut session, id, now)).collect();
@@ -122,7 +122,7 @@ fn a_rejection_names_its_message_or_means_the_oldest() {
 }
 
 #[test]
-fn after_a_break_all_without_an_outcome_go_out_again_in_order() {
+fn unacknowledged_messages_are_resent_in_order() {
     let mut session = session(|_| {});
     let now = Instant::now();
     let _outcomes: Vec<_> = (1..=4).map(|id| send(&mut session, id, now)).collect();
@@ -170,7 +170,7 @@ fn a_message_without_outcome_times_out_alone() {
 }
 
 #[test]
-fn a_repetition_is_confirmed_and_not_shown() {
+fn duplicate_is_confirmed_but_not_reported() {
     let mut session = session(|_| {});
     receive(&mut session, Command::Message, Some(1), &message_from("bob", 1));
     receive(&mut session, Command::Message, Some(2), &message_from("bob", 1));
@@ -185,7 +185,7 @@ fn a_repetition_is_confirmed_and_not_shown() {
 }
 
 #[test]
-fn offline_batches_leave_out_what_was_shown() {
+fn offline_batches_omit_duplicates() {
     let mut session = session(|_| {});
     receive(&mut session, Command::Message, Some(1), &message_from("bob", 1));
     session.output.events.clear();
@@ -238,7 +238,7 @@ fn the_application_confirms_only_on_the_same_connection() {
 }
 
 #[test]
-fn a_late_answer_does_not_go_to_the_next_question() {
+fn late_response_is_not_matched_with_the_next_request() {
     let mut session = session(|options| options.limits.request_timeout = Duration::from_secs(1));
     let now = Instant::now();
     let (first, mut first_answer) = oneshot::channel();
@@ -285,7 +285,7 @@ fn an_answer_of_several_frames_is_one_page_unless_the_connection_breaks() {
 }
 
 #[test]
-fn a_break_answers_who_asked_for_history() {
+fn disconnect_fails_pending_history_requests() {
     let mut session = session(|_| {});
     let (waiting, mut answer) = oneshot::channel();
     session.request_history(&TimReq::default(), waiting, Instant::now());
@@ -326,7 +326,7 @@ fn broken_frames_are_errors_and_unknown_ones_are_events() {
 }
 
 #[test]
-fn a_dropped_session_leaves_nobody_waiting() {
+fn dropping_the_session_fails_all_waiters() {
     let mut session = session(|_| {});
     let mut outcome = send(&mut session, 1, Instant::now());
     drop(session);
@@ -334,7 +334,7 @@ fn a_dropped_session_leaves_nobody_waiting() {
 }
 
 #[test]
-fn raw_frames_are_told_apart_and_rooms_answer_in_order() {
+fn big_data_is_classified_and_room_responses_match_in_order() {
     let mut session = session(|_| {});
     for frame in [&b"\x5fbob|text"[..], b"\x61room\x83data"] {
         session

@@ -1,4 +1,4 @@
-//! A server whose every answer is written by the test.
+//! A server whose responses the test scripts.
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 #![allow(clippy::panic, reason = "a test stops at the first surprise")]
 
@@ -27,7 +27,7 @@ struct Doors {
     http: mpsc::UnboundedSender<HttpCall>,
 }
 
-/// The server. What comes in waits until the test takes it.
+/// Incoming connections and requests wait until the test takes them.
 pub(crate) struct FakeServer {
     pub(crate) address: Address,
     sessions: Mutex<mpsc::UnboundedReceiver<Session>>,
@@ -60,12 +60,12 @@ impl FakeServer {
         })
     }
 
-    /// The next WebSocket.
+    /// Returns the next WebSocket connection.
     pub(crate) async fn accept(&self) -> Session {
         self.sessions.lock().await.recv().await.unwrap()
     }
 
-    /// The next WebSocket, logged in.
+    /// Returns the next WebSocket connection, after accepting its login.
     pub(crate) async fn accept_logged_in(&self) -> Session {
         let mut session = self.accept().await;
         let ClientRequest::Login(_) = session.request().await else {
@@ -85,7 +85,7 @@ impl FakeServer {
         reply.send(answer(&frame)).unwrap();
     }
 
-    /// Listens no more; existing sessions go on.
+    /// Stops listening. Existing sessions continue.
     pub(crate) fn stop(&self) {
         self.task.abort();
     }
@@ -97,7 +97,7 @@ async fn upgrade(
     upgrade: WebSocketUpgrade,
 ) -> axum::response::Response {
     upgrade.on_upgrade(async move |socket| {
-        // A test that is over takes no more sessions.
+        // The test may have ended.
         let _ = doors.sessions.send(Session {
             socket,
             headers,
@@ -119,12 +119,12 @@ async fn http_call(State(doors): State<Doors>, body: Bytes) -> Vec<u8> {
 pub(crate) struct Session {
     socket: WebSocket,
     pub(crate) headers: HeaderMap,
-    /// As the client's last frame had it.
+    /// The encoding of the client's last frame.
     pub(crate) encoding: Encoding,
 }
 
 impl Session {
-    /// The next frame; nothing when the client has gone.
+    /// Returns the next frame, or `None` once the client has disconnected.
     pub(crate) async fn frame(&mut self) -> Option<ClientFrame> {
         loop {
             match self.socket.recv().await {
@@ -140,12 +140,12 @@ impl Session {
         }
     }
 
-    /// The next frame, read.
+    /// Returns the next frame, decoded.
     pub(crate) async fn request(&mut self) -> ClientRequest {
         self.frame().await.unwrap().request().unwrap()
     }
 
-    /// The next message.
+    /// Returns the next message.
     pub(crate) async fn message(&mut self) -> TimMessage {
         match self.request().await {
             ClientRequest::Message { message, .. } => message,
@@ -158,7 +158,7 @@ impl Session {
         self.socket.send(Message::Binary(frame)).await.unwrap();
     }
 
-    /// Echoes a message as a server does that gave it that number.
+    /// Echoes a message as stored under number `mid`.
     pub(crate) async fn echo(&mut self, message: &TimMessage, mid: i64) {
         let echo = TimMessage {
             mid: Some(mid),
@@ -179,7 +179,7 @@ impl Session {
     }
 }
 
-/// Options of an impatient client of these servers.
+/// Returns client options for these servers, with short delays.
 pub(crate) fn options(servers: &[&FakeServer]) -> Options {
     let server = Server::at(servers.iter().map(|server| server.address.clone()));
     Options {
