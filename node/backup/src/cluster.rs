@@ -1,4 +1,4 @@
-//! What a backup must know about a cluster besides its databases.
+//! The cluster settings that a backup needs besides the databases.
 
 use crate::objects::Objects;
 use std::sync::Arc;

@@ -25,7 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Larger files are split into records of about this size.
 const CONTENT_BYTES: usize = 256 << 10;
 
-/// What a running backup has written.
+/// The progress of a running backup.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// Rows.

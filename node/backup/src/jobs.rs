@@ -14,7 +14,7 @@ use tim_store::Store;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-/// The most backups that are running, being deleted or remembered as failed.
+/// Maximum backups that are running, being deleted or recorded as failed.
 const JOBS_MAX: usize = 64;
 
 /// The state of a named backup.
@@ -88,7 +88,7 @@ fn make_room(table: &mut Table) -> Result<(), Report> {
 }
 
 impl Jobs {
-    /// Starts nothing.
+    /// Creates an empty job table, without starting any task.
     #[must_use]
     pub fn new(cluster: Cluster, store: Store, config: tim_config::Backup) -> Self {
         Self {
@@ -117,7 +117,7 @@ impl Jobs {
         Err(Report::new(&storage::BACKUP_REQUEST_INVALID, observed))
     }
 
-    /// Returns what the manifest says, if there is one.
+    /// Returns the status according to the manifest, if there is one.
     async fn stored(&self, place: &Place) -> Result<Option<Status>, Report> {
         Ok(match place.manifest().await {
             Ok(None) => None,

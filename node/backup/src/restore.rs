@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The smallest part that S3 accepts.
 const PART_BYTES: usize = 5 << 20;
 
-/// What a backup is restored into.
+/// The destination of a restore.
 pub struct Target {
     /// The new cluster.
     pub cluster: Cluster,

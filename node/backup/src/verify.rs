@@ -102,7 +102,7 @@ impl<'a> Opened<'a> {
         )
     }
 
-    /// Compares what a reader has read to its end with the manifest.
+    /// Compares an exhausted reader's totals with the manifest.
     pub(crate) fn check_totals(&self, reader: &Reader<'_>) -> Result<(), Report> {
         let (sequence, tally) = (&reader.stream.sequence, &reader.stream.tally);
         let checked = if sequence.bytes != self.manifest.bytes || sequence.digest() != self.manifest.digest {

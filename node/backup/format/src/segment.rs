@@ -80,7 +80,7 @@ pub fn check(segment: &[u8]) -> Result<(), Error> {
     }
 }
 
-/// What a manifest records about the sequence of segments.
+/// The totals and digest that a manifest records for the sequence of segments.
 #[derive(Clone)]
 pub struct Sequence {
     /// The number of segments.
