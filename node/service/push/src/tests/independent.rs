@@ -1,4 +1,4 @@
-//! Other people's implementations check our requests. `e2e/push/install` provides them.
+//! Third-party implementations check this crate's requests. `e2e/push/install` provides them.
 
 use super::{Fixture, header};
 use crate::Outcome;

@@ -1,4 +1,4 @@
-//! What providers receive, and when tokens are renewed.
+//! The requests that providers receive, and token renewal.
 
 use super::{Fixture, header};
 use crate::Outcome;
