@@ -1,4 +1,4 @@
-//! Account ids: any text is judged, and what is made is valid.
+//! Account IDs: validation never panics, and derived IDs are valid.
 
 use tim_wire::IdScheme;
 

@@ -1,4 +1,4 @@
-//! Frames of the administrators' WebSocket. What can be read comes back from its bytes.
+//! Frames of the admin WebSocket. Every frame that parses must round-trip.
 
 use bytes::Bytes;
 use tim_wire::server_api::SocketFrame;

@@ -1,4 +1,4 @@
-//! Big-data frames in pieces: the first byte says how long the pieces are.
+//! Big-data frames split into messages. The first byte chooses their length.
 
 use bytes::Bytes;
 use tim_wire::frame::{BigData, BigDataAssembler, BigDataPiece};
@@ -22,7 +22,7 @@ pub(super) fn check(bytes: &[u8]) {
     }
 }
 
-/// What a frame becomes that comes in pieces; the first one is long enough to mean something.
+/// Assembles a frame from pieces. The first piece is long enough not to be ignored.
 fn joined(frame: &Bytes, piece_length: usize) -> Option<BigDataPiece> {
     let mut assembler = BigDataAssembler::new(LENGTH_MAX);
     let first = frame.len().min(piece_length + 6);

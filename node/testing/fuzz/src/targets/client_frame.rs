@@ -1,4 +1,4 @@
-//! What a client sends: any frame is read or refused.
+//! Client frames: any input is parsed or rejected.
 
 use bytes::Bytes;
 use tim_wire::ClientFrame;

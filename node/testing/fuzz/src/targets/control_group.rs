@@ -1,6 +1,6 @@
-//! What members of the control group send each other, inside what Raft wraps around it: a state (of a snapshot, or read from
-//! a peer) in the first line, and a command of the log in every further one. Whatever is taken must leave a map that
-//! every slot finds its range in, and a state that comes back.
+//! The payloads that control group members send each other inside Raft messages. The first line is a state, from a
+//! snapshot or a peer, and each further line is a log command. Any accepted input must leave a map that covers every
+//! slot, and a state that round-trips.
 
 use tim_core::control::{Command, ControlState};
 use tim_core::id::Slot;

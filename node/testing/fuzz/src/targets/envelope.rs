@@ -1,5 +1,5 @@
-//! What is stored of a message, as databases and other nodes hand it out: read, and made into what clients are told. The first
-//! byte chooses what the entry is.
+//! Stored messages as databases and peers provide them, decoded and converted into client frames. The first byte
+//! chooses the entry kind.
 
 use bytes::Bytes;
 use tim_core::conversation::{Entry, EntryKind};
@@ -7,7 +7,7 @@ use tim_core::id::{AccountId, DeviceClass, MessageKey, Seq};
 use tim_peer::envelope::Envelope;
 use tim_wire::{Encoding, TimMessage, WireStruct, message_list_payload};
 
-/// One of each way in which entries differ: a message, what erases one, notices with and without addresses of their own.
+/// One of each class of entry: a message, an erasure, and notices with and without their own addresses.
 const KINDS: [EntryKind; 6] = [
     EntryKind::Message,
     EntryKind::Revoke,

@@ -1,5 +1,5 @@
-//! Bodies of the HTTP admin API of tim 2.0. The first byte chooses between a form and JSON; then every kind of field is looked for
-//! under every name. What a form says and JSON as well is read alike.
+//! Bodies of the HTTP admin API of tim 2.0. The first byte chooses between a form and JSON, and then every name is read
+//! as every field type. A form and the equivalent JSON must give the same fields.
 
 use tim_wire::http_call::HttpCall;
 

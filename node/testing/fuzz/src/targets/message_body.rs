@@ -19,7 +19,7 @@ pub(super) fn check(bytes: &[u8]) {
     let Ok(message) = TimMessage::decode_payload(body.as_bytes(), Encoding::Thrift) else {
         return;
     };
-    // Only for bodies that were made by `split` is more promised.
+    // The stronger guarantees hold only for bodies from `split`.
     let (body, _) = MessageBody::split(message);
     let spliced = body.payload(&stamp, Encoding::Thrift);
     let filled_in = body

@@ -1,5 +1,5 @@
-//! What other nodes send of lanes, presence, who is online, deliveries, streams and verified passwords, as the kind that the first
-//! byte chooses. What can be read must come back when it is sent on.
+//! Peer messages for lanes, presence, online lists, deliveries, streams and verified passwords. The first byte chooses
+//! the kind. Every message that decodes must round-trip.
 
 use prost::Message;
 use tim_peer::coordinates;
@@ -15,7 +15,7 @@ use tim_peer::streams::{item, message};
 use tim_proto::peer::v1 as peer;
 
 fn read<T: Message + Default>(bytes: &[u8]) -> T {
-    // Bytes that are no message at all are tonic's to refuse.
+    // tonic rejects invalid protobuf before this code runs.
     T::decode(bytes).unwrap_or_default()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn check(input: &[u8]) {
                 assert_eq!(coordinates::decode(coordinates::encode(read.clone())), Some(read));
             }
         }
-        // An entry is named by its place in the conversation: one that stands twice with other content comes back once.
+        // An entry is identified by its position in the conversation, so two with the same position collapse into one.
         _ => {
             if let Some((read, traces)) = pushes(read(bytes)) {
                 assert!(pushes(deliver_request(vec![(read, traces)])).is_some());

@@ -1,4 +1,5 @@
-//! What other nodes relay to sessions, and the frames that clients get of it. What can be read must come back when it is sent on.
+//! Transient frames that peers relay to sessions, and the client frames built from them. Every message that decodes
+//! must round-trip.
 
 use prost::Message;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use tim_proto::peer::v1::RelayEntry;
 use tim_wire::{Encoding, ServerFrame};
 
 pub(super) fn check(bytes: &[u8]) {
-    // Bytes that are no message at all are tonic's to refuse.
+    // tonic rejects invalid protobuf before this code runs.
     let Some(read) = RelayEntry::decode(bytes).ok().and_then(relayed) else {
         return;
     };

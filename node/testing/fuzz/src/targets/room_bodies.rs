@@ -1,4 +1,4 @@
-//! What makes or changes a room, chosen by the first byte: what can be read comes back when it is written.
+//! Bodies that create or change a room, chosen by the first byte. Every body that decodes must round-trip.
 
 use bytes::Bytes;
 use tim_core::conversation::{RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMute};

@@ -1,4 +1,5 @@
-//! Connections of the server API: bytes in pieces, whose size the first of them chooses, until something is no call.
+//! Connections of the server API. The input arrives in pieces, whose size the first byte chooses, until it stops being
+//! a valid call.
 
 use bytes::{Bytes, BytesMut};
 use tim_wire::server_api::{Call, Message, MessageKind, Scanner};
@@ -26,7 +27,7 @@ pub(super) fn check(bytes: &[u8]) {
     }
 }
 
-/// A whole message has a head, and arguments that can be read come back as they were.
+/// A complete message must have a header, and arguments that decode must round-trip.
 fn message(bytes: Bytes) {
     assert!(bytes.len() <= LIMIT);
     let message = Message::read(&bytes).expect("its end was found behind its head");

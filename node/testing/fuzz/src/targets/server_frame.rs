@@ -1,4 +1,4 @@
-//! What a server sends to our client library.
+//! Server frames as the client library parses them.
 
 use bytes::Bytes;
 use tim_wire::ServerFrame;

@@ -1,4 +1,4 @@
-//! What several targets do.
+//! Helpers that several targets share.
 
 use bytes::Bytes;
 use tim_wire::{
@@ -6,7 +6,7 @@ use tim_wire::{
     TimRoomBean, TimStream, TimUserBean, WireStruct,
 };
 
-/// Reads a payload as one struct. What can be read must come back from both encodings.
+/// Decodes a payload as one struct. If it decodes, it must round-trip in both encodings.
 pub(super) fn read_and_compare<T: WireStruct + PartialEq>(payload: &Bytes, encoding: Encoding) {
     let Ok(value) = T::decode_payload(payload, encoding) else {
         return;
@@ -20,7 +20,7 @@ pub(super) fn read_and_compare<T: WireStruct + PartialEq>(payload: &Bytes, encod
     }
 }
 
-/// Reads bytes as the struct that the first of them chooses.
+/// Decodes bytes as the struct that the first byte chooses.
 pub(super) fn read_any_struct(bytes: &[u8], encoding: Encoding) {
     let Some((choice, payload)) = bytes.split_first() else {
         return;

@@ -1,7 +1,7 @@
-//! WebSocket frames of a client, in pieces whose size the first byte chooses, on their way to the WebSocket library. It
-//! is given the same messages as were sent, and no large frame.
+//! Splitting of a client's WebSocket frames, which arrive in pieces whose size the first byte chooses. The WebSocket
+//! library must receive the same messages as were sent, and no large frame.
 
-// Private to the node, which is too much to build here; the file needs nothing of it.
+// The module is private to a crate that is too large to build here, and depends on nothing else in it.
 #[path = "../../../../runtime/src/listener/parts.rs"]
 mod parts;
 
@@ -31,7 +31,7 @@ pub(super) fn check(input: &[u8]) {
     }
 }
 
-/// What the library is given, by the same steps as the node takes for each piece that its socket gives.
+/// Returns the bytes that the library receives, using the same steps as the node for each read from the socket.
 fn pass_on(mut sent: &[u8], piece_bytes: usize) -> Vec<u8> {
     let mut parts = Parts::of_frames_up_to(FRAME_BYTES_MAX);
     let mut given = Vec::new();
@@ -54,16 +54,16 @@ fn pass_on(mut sent: &[u8], piece_bytes: usize) -> Vec<u8> {
 }
 
 struct Frame {
-    /// Its first byte; without the bit of the last one while some of the payload is missing.
+    /// Its first byte. The FIN bit is cleared while the payload is incomplete.
     first: u8,
     is_masked: bool,
-    /// Length of its payload, as the header says.
+    /// The payload length in its header.
     announced: u64,
-    /// As much as there is, without the mask.
+    /// The available payload, unmasked.
     payload: Vec<u8>,
 }
 
-/// Takes a frame; nothing while its header is not whole.
+/// Consumes a frame. Returns `None` if its header is incomplete.
 fn next_frame(bytes: &mut &[u8]) -> Option<Frame> {
     let [first, second] = take::<2>(bytes)?;
     let announced = match second & !MASKED {
@@ -95,7 +95,7 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     Some(*taken)
 }
 
-/// First bytes and payloads, where each frame that goes on with the one before it is joined to that.
+/// Returns each message's first byte and payload, with continuation frames joined to their predecessor.
 fn messages(mut bytes: &[u8]) -> Vec<(u8, Vec<u8>)> {
     let mut messages: Vec<(u8, Vec<u8>)> = Vec::new();
     while let Some(frame) = next_frame(&mut bytes) {
