@@ -1,4 +1,4 @@
-//! Class A: the interfaces of administrators.
+//! Class A: the admin APIs.
 
 use crate::{Cause, Severity};
 

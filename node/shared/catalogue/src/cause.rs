@@ -1,47 +1,46 @@
-//! What is known about one cause, independent of the moment it occurs.
+//! The static description of an error code.
 
 use std::fmt;
 
-/// One cause of a failure, as the catalogue describes it.
+/// A catalogue entry: one cause of failure, with its code and explanation.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// `TIM-S103`: class letter and three digits; never reused for another meaning.
+    /// The class letter and three digits, such as `TIM-S103`. A code is never reused.
     pub code: &'static str,
-    /// The `error.type` of telemetry: snake_case, stable.
+    /// The value of `error.type` in telemetry. It is snake_case and stable.
     pub name: &'static str,
-    /// The reason of a Kubernetes condition or Event: CamelCase, stable.
+    /// The reason of a Kubernetes condition or Event. It is CamelCase and stable.
     pub reason: &'static str,
-    /// What has happened, in one sentence.
+    /// The failure, in one sentence.
     pub what: &'static str,
-    /// How it comes about.
+    /// The usual causes.
     pub why: &'static str,
-    /// What it means: is anything lost, does waiting help.
+    /// The impact: whether data is lost, and whether waiting helps.
     pub meaning: &'static str,
-    /// One thing to do, a command or an edit.
+    /// One action, such as a command or an edit.
     pub remedy: &'static str,
-    /// Who has to act.
     pub severity: Severity,
 }
 
-/// Whether the cause heals by itself.
+/// Whether a failure is transient or needs action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
-    /// It is retried and heals when its reason is gone.
+    /// Transient: the operation is retried and succeeds once the cause is gone.
     Retried,
-    /// It stays until somebody changes something.
+    /// Persists until a user or administrator acts.
     Stays,
 }
 
-/// The part of the system a cause belongs to, from the letter of its code.
+/// The subsystem of a cause, identified by the letter in its code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// C: what the user wrote.
+    /// C: configuration files and manifests.
     Configuration,
     /// S: databases.
     Storage,
     /// N: nodes and the trust between them.
     Node,
-    /// R: moves of data between databases.
+    /// R: repartitioning.
     Repartition,
     /// P: the client protocol.
     Protocol,
@@ -49,12 +48,12 @@ pub enum Class {
     Kubernetes,
     /// L: the command line.
     CommandLine,
-    /// A: the interfaces of administrators.
+    /// A: the admin APIs.
     Administration,
 }
 
 impl Class {
-    /// The letter in the codes of this class.
+    /// Returns the letter that the codes of this class use.
     pub fn letter(self) -> char {
         match self {
             Self::Configuration => 'C',
@@ -68,7 +67,7 @@ impl Class {
         }
     }
 
-    /// The class in words, as headings show it.
+    /// Returns the name of the class for headings.
     pub fn title(self) -> &'static str {
         match self {
             Self::Configuration => "configuration",
@@ -84,7 +83,7 @@ impl Class {
 }
 
 impl Cause {
-    /// The class that the letter of the code names.
+    /// Returns the class, from the letter in the code.
     pub fn class(&self) -> Class {
         match self.code.as_bytes().get(4) {
             Some(b'S') => Class::Storage,

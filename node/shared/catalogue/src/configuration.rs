@@ -1,4 +1,4 @@
-//! Class C: what the user wrote.
+//! Class C: configuration files and manifests.
 
 use crate::{Cause, Severity};
 

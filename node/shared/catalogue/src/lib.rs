@@ -1,13 +1,13 @@
-//! Every cause of a failure that a user can meet, once.
+//! The catalogue of error codes.
 //!
-//! A cause has one code, `TIM-` + class letter + three digits, and that code is the same in the terminal, in a
-//! condition, an Event, a log line, an HTTP problem body, an error reply to a client and in the documentation. The texts
-//! here are what `tim explain` prints and what `docs/reference/errors.md` is generated from; the message shown at the
-//! moment of failure adds the observed values ([`Report`]).
+//! Each cause of failure has one code: `TIM-`, a class letter and three digits. The same code appears in the terminal,
+//! conditions, Events, logs, HTTP problem bodies, error responses to clients and the documentation. `tim explain`
+//! prints these texts, and `docs/reference/errors.md` is generated from them. A [`Report`] adds the values observed at
+//! the time of a failure.
 //!
-//! Class letters: C configuration, S storage, N nodes and trust, R repartition, P client protocol, K Kubernetes,
-//! L command line, A administration. They keep these codes apart from the four-digit codes of the wire protocol, which
-//! [`wire::explain`] covers.
+//! Class letters: C configuration, S storage, N nodes and trust, R repartition, P client protocol, K Kubernetes, L
+//! command line, A administration. The letter distinguishes these codes from the four-digit codes of the wire protocol,
+//! which [`wire::explain`] covers.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -27,7 +27,7 @@ pub mod wire;
 pub use cause::{Cause, Class, Severity};
 pub use report::Report;
 
-/// All causes, ordered by class and number.
+/// Returns all causes, ordered by class and number.
 pub fn all() -> impl Iterator<Item = &'static Cause> {
     [
         configuration::ALL,
@@ -45,7 +45,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
     .copied()
 }
 
-/// Finds a cause by its code; case and the leading `TIM-` do not matter.
+/// Finds a cause by its code, ignoring case. The `TIM-` prefix is optional.
 pub fn find(code: &str) -> Option<&'static Cause> {
     let wanted = code.trim().to_ascii_uppercase();
     let wanted = wanted.strip_prefix("TIM-").unwrap_or(&wanted).to_owned();

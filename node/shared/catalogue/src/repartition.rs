@@ -1,4 +1,4 @@
-//! Class R: moves of data between databases.
+//! Class R: repartitioning.
 
 use crate::{Cause, Severity};
 

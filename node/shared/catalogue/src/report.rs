@@ -1,11 +1,12 @@
-//! A cause met at a certain moment: the catalogue's entry and what was observed.
+//! One occurrence of a failure: a catalogue entry and the observed details.
 
 use crate::Cause;
 use std::fmt;
 
-/// What a user is shown: code, the observed facts in the user's own words, and what to do.
+/// An error for users: the code, the observed details and a remedy.
 ///
-/// The text is stable while the cause is (no counters, no times), so that a condition that carries it is not rewritten.
+/// The text must not change while the cause persists (no counters or timestamps), so that a condition that carries it
+/// is not rewritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     cause: &'static Cause,
@@ -14,7 +15,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// `observed` names the thing and the reason: field or object, observed value against what is expected.
+    /// Creates a report. `observed` names the affected field or object, and its actual and expected value.
     pub fn new(cause: &'static Cause, observed: impl Into<String>) -> Self {
         Self {
             cause,
@@ -23,29 +24,28 @@ impl Report {
         }
     }
 
-    /// Replaces the catalogue's general remedy by one that names the thing at hand.
+    /// Replaces the catalogue's general remedy with one specific to this occurrence.
     #[must_use]
     pub fn with_remedy(mut self, remedy: impl Into<String>) -> Self {
         self.remedy = Some(remedy.into());
         self
     }
 
-    /// The cause in the catalogue.
     pub fn cause(&self) -> &'static Cause {
         self.cause
     }
 
-    /// What was observed, without code and remedy.
+    /// Returns the observed details, without the code and remedy.
     pub fn observed(&self) -> &str {
         &self.observed
     }
 
-    /// What to do about it.
+    /// Returns the specific remedy if there is one, or else the catalogue's.
     pub fn remedy(&self) -> &str {
         self.remedy.as_deref().unwrap_or(self.cause.remedy)
     }
 
-    /// Code and observation cut to what fits a condition's message (200 characters).
+    /// Returns the code and details, truncated to 200 characters for a condition message.
     pub fn condition_message(&self) -> String {
         const CONDITION_MESSAGE_CHARACTERS: usize = 200;
         let full = format!("{} {}", self.cause.code, self.observed);
@@ -61,7 +61,7 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let observed = self.observed.trim_end_matches('.');
-        // A question ("did you mean …?") ends with its own mark.
+        // A question ("did you mean …?") needs no full stop.
         let end = if observed.ends_with('?') { "" } else { "." };
         write!(
             formatter,

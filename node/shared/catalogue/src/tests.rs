@@ -2,7 +2,7 @@ use super::*;
 use std::collections::HashSet;
 
 #[test]
-fn every_code_and_every_name_exists_once() {
+fn codes_and_names_are_unique() {
     let mut seen = HashSet::new();
     for cause in all() {
         assert!(seen.insert(cause.code), "{} twice", cause.code);
@@ -11,7 +11,7 @@ fn every_code_and_every_name_exists_once() {
 }
 
 #[test]
-fn codes_have_the_form_that_the_documentation_promises_and_are_in_order() {
+fn codes_are_well_formed_and_sorted() {
     let mut previous = ("", "");
     for cause in all() {
         let (prefix, digits) = cause.code.split_at(5);
@@ -30,7 +30,7 @@ fn codes_have_the_form_that_the_documentation_promises_and_are_in_order() {
 }
 
 #[test]
-fn texts_blame_nobody_and_are_sentences() {
+fn texts_are_neutral_sentences() {
     for cause in all() {
         for text in [cause.what, cause.why, cause.meaning] {
             assert!(
@@ -49,7 +49,7 @@ fn texts_blame_nobody_and_are_sentences() {
 }
 
 #[test]
-fn a_code_is_found_however_it_is_typed() {
+fn find_ignores_case_prefix_and_whitespace() {
     assert_eq!(find("tim-s103"), find("S103"));
     assert_eq!(
         find(" TIM-S103 ").map(|cause| cause.name),

@@ -1,17 +1,16 @@
 //! The four-digit codes of the wire protocol (`TimAck.error.code`), for `tim explain 4104`.
 
-/// What a code of the wire protocol says.
+/// The explanation of a wire protocol error code.
 #[derive(Debug, PartialEq, Eq)]
 pub struct WireCode {
     /// The number in `TimAck.error.code`.
     pub code: i32,
-    /// Its name in the protocol.
+    /// The constant's name in the tim protocol.
     pub name: &'static str,
-    /// What it means for a client.
     pub meaning: &'static str,
 }
 
-/// Looks a wire code up.
+/// Looks up a wire code.
 pub fn explain(code: i32) -> Option<&'static WireCode> {
     ALL.iter().find(|known| known.code == code)
 }

@@ -1,9 +1,9 @@
-//! The place of a unit of work in a distributed trace, and how it travels.
+//! Trace context and its propagation.
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
 use tonic::metadata::MetadataMap;
 
-/// W3C trace context of a sampled trace: 25 bytes that go along with a message through queues and peer calls.
+/// The W3C trace context of a sampled trace: 25 bytes that accompany a message through queues and peer calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
     trace_id: [u8; 16],
@@ -11,11 +11,12 @@ pub struct TraceContext {
     flags: u8,
 }
 
-/// Name of the metadata entry, from the W3C recommendation.
+/// The metadata key that W3C Trace Context defines.
 const TRACEPARENT: &str = "traceparent";
 
 impl TraceContext {
-    /// From the fields of a peer message; `None` when they are not a sampled trace's.
+    /// Builds a context from the fields of a peer message. Returns `None` if they are invalid or the trace is not
+    /// sampled.
     pub fn from_parts(trace_id: &[u8], span_id: &[u8], flags: u32) -> Option<Self> {
         let context = Self {
             trace_id: trace_id.try_into().ok()?,
@@ -34,17 +35,17 @@ impl TraceContext {
         )
     }
 
-    /// The trace id, big-endian.
+    /// Returns the trace ID, big-endian.
     pub fn trace_id(&self) -> [u8; 16] {
         self.trace_id
     }
 
-    /// The id of the span that causes what follows.
+    /// Returns the ID of the parent span.
     pub fn span_id(&self) -> [u8; 8] {
         self.span_id
     }
 
-    /// W3C flags; bit 0: sampled.
+    /// Returns the W3C trace flags. Bit 0 means sampled.
     pub fn flags(&self) -> u32 {
         u32::from(self.flags)
     }
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_sampled_or_not_valid_is_nothing() {
+    fn unsampled_or_invalid_context_is_rejected() {
         assert_eq!(TraceContext::parse(&EXAMPLE.replace("-01", "-00")), None);
         assert_eq!(TraceContext::parse("00-zz-00f067aa0ba902b7-01"), None);
         assert_eq!(TraceContext::parse("nonsense"), None);

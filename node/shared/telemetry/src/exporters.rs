@@ -34,7 +34,7 @@ macro_rules! exporter {
     };
 }
 
-/// Spans arrive here only if they are wanted: messages are sampled at their root ([`crate::Span::root`]).
+/// Builds the tracer provider. It keeps every span, because [`crate::Span::root`] has already sampled messages.
 pub(crate) fn tracer(
     settings: &Settings,
     environment: &Environment,

@@ -1,4 +1,4 @@
-//! Instruments by their entry in [`crate::names`], so that no metric has a name, unit or bucket of its own.
+//! Creates instruments from the entries in [`crate::names`], the only source of names, units and buckets.
 
 use crate::names::{Attribute, Metric, SCHEMA_URL, SCOPE};
 use opentelemetry::metrics::{AsyncInstrument, Meter, MeterProvider};
@@ -10,9 +10,9 @@ use std::sync::OnceLock;
 pub type Counter = opentelemetry::metrics::Counter<u64>;
 /// Records durations in seconds, or sizes.
 pub type Histogram = opentelemetry::metrics::Histogram<f64>;
-/// The present value of something.
+/// Records a current value.
 pub type Gauge = opentelemetry::metrics::Gauge<f64>;
-/// Counts what comes and goes.
+/// Counts a quantity that can rise and fall.
 pub type UpDownCounter = opentelemetry::metrics::UpDownCounter<i64>;
 
 thread_local! {
@@ -37,12 +37,12 @@ fn meter() -> Meter {
     of_thread.unwrap_or_else(|| METER.get_or_init(|| global::meter_with_scope(scope())).clone())
 }
 
-/// An attribute by its entry.
+/// Pairs a declared attribute with a value.
 pub fn attribute(attribute: &Attribute, value: impl Into<Value>) -> KeyValue {
     KeyValue::new(attribute.name, value)
 }
 
-/// A counter; call [`crate::start`] before.
+/// Creates a counter. Call [`crate::start`] first.
 pub fn counter(metric: &Metric) -> Counter {
     meter()
         .u64_counter(metric.name)
@@ -51,7 +51,7 @@ pub fn counter(metric: &Metric) -> Counter {
         .build()
 }
 
-/// An up-down counter; call [`crate::start`] before.
+/// Creates an up-down counter. Call [`crate::start`] first.
 pub fn up_down_counter(metric: &Metric) -> UpDownCounter {
     meter()
         .i64_up_down_counter(metric.name)
@@ -60,7 +60,7 @@ pub fn up_down_counter(metric: &Metric) -> UpDownCounter {
         .build()
 }
 
-/// A gauge that is set; call [`crate::start`] before.
+/// Creates a synchronous gauge. Call [`crate::start`] first.
 pub fn gauge(metric: &Metric) -> Gauge {
     meter()
         .f64_gauge(metric.name)
@@ -69,7 +69,7 @@ pub fn gauge(metric: &Metric) -> Gauge {
         .build()
 }
 
-/// A histogram with the buckets of its unit; call [`crate::start`] before.
+/// Creates a histogram with the buckets for its unit. Call [`crate::start`] first.
 pub fn histogram(metric: &Metric) -> Histogram {
     meter()
         .f64_histogram(metric.name)
@@ -79,7 +79,7 @@ pub fn histogram(metric: &Metric) -> Histogram {
         .build()
 }
 
-/// What is read whenever metrics are collected.
+/// Adapts `read` to the callback of an observable instrument.
 fn reading<T>(
     read: impl Fn() -> Vec<(T, Vec<KeyValue>)> + Send + Sync + 'static,
 ) -> impl Fn(&dyn AsyncInstrument<T>) + Send + Sync + 'static {
@@ -90,7 +90,7 @@ fn reading<T>(
     }
 }
 
-/// A gauge that is read when metrics are collected.
+/// Registers a gauge that calls `read` whenever metrics are collected.
 pub fn observe_u64(metric: &Metric, read: impl Fn() -> Vec<(u64, Vec<KeyValue>)> + Send + Sync + 'static) {
     meter()
         .u64_observable_gauge(metric.name)
@@ -100,7 +100,7 @@ pub fn observe_u64(metric: &Metric, read: impl Fn() -> Vec<(u64, Vec<KeyValue>)>
         .build();
 }
 
-/// As [`observe_u64`], for values that may be negative.
+/// Like [`observe_u64`], for signed values.
 pub fn observe_i64(metric: &Metric, read: impl Fn() -> Vec<(i64, Vec<KeyValue>)> + Send + Sync + 'static) {
     meter()
         .i64_observable_gauge(metric.name)
@@ -110,7 +110,7 @@ pub fn observe_i64(metric: &Metric, read: impl Fn() -> Vec<(i64, Vec<KeyValue>)>
         .build();
 }
 
-/// As [`observe_u64`], for fractions.
+/// Like [`observe_u64`], for floating-point values.
 pub fn observe_f64(metric: &Metric, read: impl Fn() -> Vec<(f64, Vec<KeyValue>)> + Send + Sync + 'static) {
     meter()
         .f64_observable_gauge(metric.name)
@@ -120,7 +120,7 @@ pub fn observe_f64(metric: &Metric, read: impl Fn() -> Vec<(f64, Vec<KeyValue>)>
         .build();
 }
 
-/// A counter that something else keeps and that is read when metrics are collected.
+/// Registers a counter whose total `read` returns whenever metrics are collected.
 pub fn observe_u64_counter(
     metric: &Metric,
     read: impl Fn() -> Vec<(u64, Vec<KeyValue>)> + Send + Sync + 'static,

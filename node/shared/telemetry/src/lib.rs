@@ -1,14 +1,14 @@
-//! Telemetry of every process of the project: what a log line, a metric and a span is called, and how they leave.
+//! Telemetry for all TimCluster processes: the names of metrics, spans and attributes, and their export.
 //!
-//! [`start`] sets up `tracing` for logs, OTLP for traces, metrics and logs where an endpoint is configured, and a
-//! registry that [`Telemetry::prometheus_text`] prints for `/metrics`. Exporters run on threads of their own behind
-//! bounded queues that drop: with the collector down nothing waits and memory stays where it is.
+//! [`start`] sets up `tracing` for logs, OTLP export of traces, metrics and logs if an endpoint is configured, and a
+//! registry that [`Telemetry::prometheus_text`] renders for `/metrics`. Exporters run on their own threads behind
+//! bounded queues that drop data when full, so a collector outage neither blocks the process nor grows its memory.
 //!
-//! Names are constants in [`names`], nowhere else; the reference in the documentation is generated from them
-//! ([`reference_markdown`]). No signal carries message content, an account name or the address of a client.
+//! All names are declared in [`names`], and [`reference_markdown`] generates the reference page from them. No signal
+//! carries message content, an account name or a client's address.
 //!
-//! A message's spans are made through [`Span`], which is nothing (one null pointer) for the traces that are not
-//! sampled: the decision falls once, at the sender's frame, and travels with [`TraceContext`].
+//! The message path uses [`Span`], which is a null pointer for traces that are not sampled. The sampling decision is
+//! made once, at the sender's frame, and propagates with [`TraceContext`].
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,4 +1,4 @@
-//! Log lines: JSON for collectors, text for people, always on stderr so that stdout stays for results.
+//! Log output, as JSON or text. It goes to stderr, because stdout is reserved for results.
 
 use crate::environment::Environment;
 use std::fs::File;
@@ -9,7 +9,6 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{EnvFilter, Layer};
 
-/// A layer of any subscriber.
 pub(crate) type BoxedLayer<S> = Box<dyn Layer<S> + Send + Sync>;
 
 /// Libraries that log every unreachable or misbehaving peer. The node reports what matters once. A filter that names one
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_consensus_library_is_quiet_until_it_is_named() {
+    fn openraft_logs_are_off_unless_the_filter_names_it() {
         let shown = |text: &str| filter(text, &Environment::default()).to_string();
         assert!(shown("info").contains("openraft=off"));
         let named = shown("info,openraft=debug");

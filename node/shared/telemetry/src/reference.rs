@@ -1,9 +1,9 @@
-//! The reference of all names, as the documentation shows it.
+//! Generates the telemetry reference page.
 
 use crate::names::{ATTRIBUTES, Attribute, METRICS, MetricKind, SCHEMA_URL, SPANS, Stability};
 use std::fmt::Write;
 
-/// Markdown with every span, metric and attribute, its unit, kind and stability.
+/// Returns Markdown tables of all spans, metrics and attributes.
 pub fn reference_markdown() -> String {
     let mut text = format!(
         "# Telemetry\n\nGenerated from the source (`cargo generate`). Semantic conventions: {SCHEMA_URL}. In \
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_that_the_conventions_have_dropped() {
+    fn deprecated_convention_names_are_not_used() {
         let gone = [
             "rpc.system",
             "rpc.service",

@@ -1,4 +1,4 @@
-//! What a process says about itself, and where its signals go.
+//! The identity of a process and the destination of its telemetry.
 
 use crate::environment::Environment;
 
@@ -9,22 +9,22 @@ pub struct Settings {
     pub service_name: &'static str,
     /// `service.version`.
     pub service_version: &'static str,
-    /// `service.namespace`: the cluster; empty: not said.
+    /// `service.namespace`: the cluster. Omitted if empty.
     pub service_namespace: String,
-    /// `service.instance.id`: the node's name; empty: not said.
+    /// `service.instance.id`: the node's name. Omitted if empty.
     pub service_instance_id: String,
     /// OTLP endpoint. It overrides `OTEL_EXPORTER_OTLP_ENDPOINT`, but not the per-signal variables. May be empty.
     pub otlp_endpoint: String,
-    /// Log filter in the form of `RUST_LOG`; that variable wins when it is set.
+    /// Log filter in `RUST_LOG` syntax. That variable overrides it.
     pub log_filter: String,
-    /// Log lines as JSON, else as text.
+    /// Whether to log JSON instead of text.
     pub log_json: bool,
-    /// Share of messages that are traced, 0.0 to 1.0; `OTEL_TRACES_SAMPLER(_ARG)` wins when set.
+    /// Share of messages to trace, from 0.0 to 1.0. `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` override it.
     pub trace_ratio: f64,
 }
 
 impl Settings {
-    /// Settings with what has no sensible default; logs as text at `info`, one message in a hundred traced.
+    /// Returns the defaults: text logs at `info`, and 1% of messages traced.
     pub fn new(service_name: &'static str, service_version: &'static str) -> Self {
         Self {
             service_name,

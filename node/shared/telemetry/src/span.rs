@@ -1,4 +1,4 @@
-//! Spans of the message path: nothing at all for traces that are not sampled.
+//! Spans for the message path. They cost nothing if the trace is not sampled.
 
 use crate::TraceContext;
 use crate::names::SpanName;
@@ -9,22 +9,22 @@ use rand::Rng;
 use std::sync::OnceLock;
 use std::time::SystemTime;
 
-/// The role of a span, as OpenTelemetry has it.
+/// The OpenTelemetry span kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Serves somebody outside.
+    /// Handles a remote request.
     Server,
-    /// Calls somebody outside.
+    /// Sends a request to a remote service.
     Client,
-    /// Work inside.
+    /// Work within the process.
     Internal,
 }
 
-/// A span that ends when it is dropped; empty, and free of cost, when its trace is not sampled.
+/// A span that ends when it is dropped. It is empty and allocates nothing if its trace is not sampled.
 #[derive(Debug, Default)]
 pub struct Span(Option<Box<BoxedSpan>>);
 
-/// What share of root spans is sampled, as a threshold of a random `u32`; set by [`crate::start`].
+/// A root span is sampled if a random `u32` is below this value. Set by [`crate::start`].
 static THRESHOLD: OnceLock<u64> = OnceLock::new();
 static TRACER: OnceLock<BoxedTracer> = OnceLock::new();
 
@@ -56,12 +56,12 @@ impl Kind {
 }
 
 impl Span {
-    /// A span of no trace.
+    /// Returns a span that records nothing.
     pub const fn none() -> Self {
         Self(None)
     }
 
-    /// Begins a trace, if the dice of the sampling ratio say so.
+    /// Starts a trace, with the probability of the sampling ratio.
     pub fn root(name: &SpanName, kind: Kind) -> Self {
         let Some(threshold) = THRESHOLD.get().copied().filter(|threshold| *threshold > 0) else {
             return Self::none();
@@ -72,7 +72,7 @@ impl Span {
         Self::begin(name, kind, &Context::new(), None)
     }
 
-    /// Begins a trace of rare work, which is always kept when traces are exported at all.
+    /// Starts a trace regardless of the sampling ratio, if traces are exported. Use it for rare work.
     pub fn root_always(name: &SpanName, kind: Kind) -> Self {
         if THRESHOLD.get().is_none() {
             return Self::none();
@@ -80,14 +80,14 @@ impl Span {
         Self::begin(name, kind, &Context::new(), None)
     }
 
-    /// A span of the parent's trace; nothing without a sampled parent.
+    /// Starts a child of `parent`. Without a parent, the span records nothing.
     pub fn child(name: &SpanName, kind: Kind, parent: Option<TraceContext>) -> Self {
         parent.map_or_else(Self::none, |parent| {
             Self::begin(name, kind, &parent.parent(), None)
         })
     }
 
-    /// As [`Span::child`], begun earlier.
+    /// Like [`Span::child`], with an earlier start time.
     pub fn child_since(name: &SpanName, kind: Kind, parent: Option<TraceContext>, start: SystemTime) -> Self {
         parent.map_or_else(Self::none, |parent| {
             Self::begin(name, kind, &parent.parent(), Some(start))
@@ -101,33 +101,33 @@ impl Span {
         Self(Some(Box::new(tracer.build_with_context(builder, parent))))
     }
 
-    /// Whether anything is recorded; ask before computing an attribute that costs.
+    /// Returns whether the span is sampled. Check it before computing an expensive attribute.
     pub fn is_recording(&self) -> bool {
         self.0.is_some()
     }
 
-    /// What travels to whoever goes on with the work.
+    /// Returns the context to propagate to child spans, or `None` if the trace is not sampled.
     pub fn context(&self) -> Option<TraceContext> {
         self.0
             .as_ref()
             .and_then(|span| TraceContext::of(span.span_context()))
     }
 
-    /// Sets an attribute; its name comes from [`crate::names`].
+    /// Sets an attribute, which must be declared in [`crate::names`].
     pub fn set(&mut self, attribute: KeyValue) {
         if let Some(span) = &mut self.0 {
             span.set_attribute(attribute);
         }
     }
 
-    /// Links another span, as a group commit links the messages in it.
+    /// Adds a link to another span, for example from a group commit to each of its messages.
     pub fn link(&mut self, other: TraceContext) {
         if let Some(span) = &mut self.0 {
             span.add_link(other.span_context(), Vec::new());
         }
     }
 
-    /// Marks the span as failed with the catalogue's snake_case name of the cause.
+    /// Marks the span as failed. `error_type` is the snake_case name of a cause in the error catalogue.
     pub fn fail(&mut self, error_type: &'static str) {
         if let Some(span) = &mut self.0 {
             span.set_attribute(KeyValue::new(crate::names::ERROR_TYPE.name, error_type));
@@ -135,7 +135,6 @@ impl Span {
         }
     }
 
-    /// Ends the span now.
     pub fn end(self) {
         drop(self);
     }

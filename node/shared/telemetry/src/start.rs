@@ -1,4 +1,4 @@
-//! Setting everything up once, and shutting it down in bounded time.
+//! Telemetry setup, and shutdown with a time limit.
 
 use crate::environment::Environment;
 use crate::logs::BoxedLayer;
@@ -18,8 +18,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
 
-/// What the exporters themselves do must not be exported, or every batch makes the next one. Spans of libraries have names
-/// that are not ours to promise.
+/// Excludes the exporters' own activity, or every batch would cause another. Also excludes library spans, whose names
+/// this project cannot keep stable.
 const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,libp2p=off,yamux=off,tim_store=warn";
 
 /// Telemetry could not be set up; the process can run without it.
@@ -28,7 +28,7 @@ pub enum StartError {
     /// The Prometheus exporter could not be registered. No setting causes this. Nothing was set up.
     #[error("telemetry exporter: {reason}")]
     Exporter {
-        /// In the words of the exporter.
+        /// The exporter's error message.
         reason: String,
     },
     /// Another subscriber is installed already (only in tests). Nothing was set up.
@@ -36,7 +36,7 @@ pub enum StartError {
     Installed,
 }
 
-/// What runs; keep it until the process ends, then [`Telemetry::shutdown`].
+/// The running providers. Keep this until the process exits, then call [`Telemetry::shutdown`].
 #[derive(Debug)]
 pub struct Telemetry {
     tracer: Option<SdkTracerProvider>,
@@ -45,12 +45,12 @@ pub struct Telemetry {
     registry: prometheus::Registry,
 }
 
-/// Installs log lines, metrics and, where an endpoint is configured, OTLP for all three signals.
-/// Call it inside the runtime that lives until [`Telemetry::shutdown`]: the exporters' connections belong to it.
-/// An unusable setting is logged as a warning and never prevents the start.
+/// Sets up logging, metrics and, if an endpoint is configured, OTLP export of all three signals. Call it inside a
+/// runtime that lives until [`Telemetry::shutdown`], because the exporters' connections run on it. An unusable setting
+/// is logged as a warning and never prevents the start.
 ///
 /// # Errors
-/// [`StartError`]; nothing is left behind but what the global providers already were.
+/// Returns a [`StartError`]. Global providers that were already set are not reset.
 pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     let environment = Environment::of_process();
     let resource = resource::resource(settings, &environment);
@@ -114,7 +114,7 @@ fn layers(
     let mut layers: Vec<BoxedLayer<Registry>> =
         vec![logs::layer(settings.log_json, None).with_filter(filter).boxed()];
     if let Some(tracer) = tracer {
-        // Where in the code and in which thread is nobody's question, and would be paid for with every span.
+        // Source location and thread are not needed, and would add cost to every span.
         let layer = tracing_opentelemetry::layer()
             .with_location(false)
             .with_threads(false)
@@ -132,18 +132,18 @@ fn layers(
 }
 
 impl Telemetry {
-    /// All metrics in the text form of Prometheus.
+    /// Renders all metrics in the Prometheus text format.
     pub fn prometheus_text(&self) -> String {
         prometheus_text(&self.registry)
     }
 
-    /// A handle that prints the metrics, for the admin listener.
+    /// Returns a closure that renders the metrics, for the admin listener.
     pub fn scrape(&self) -> impl Fn() -> String + Send + Sync + Clone + 'static {
         let registry = self.registry.clone();
         move || prometheus_text(&registry)
     }
 
-    /// Sends what is queued, waits at most `limit` for it, and ends. Off the runtime's threads, since exporters block.
+    /// Flushes and stops the exporters, waiting at most `limit`. They block, so this uses a blocking thread.
     pub async fn shutdown(self, limit: Duration) {
         let ended = tokio::task::spawn_blocking(move || {
             if let Some(tracer) = self.tracer {
@@ -154,7 +154,7 @@ impl Telemetry {
             }
             let _ = self.meter.shutdown_with_timeout(limit);
         });
-        // An exporter that hangs is left behind: the process ends all the same.
+        // Abandon an exporter that hangs, so that the process can exit.
         let _ = tokio::time::timeout(limit, ended).await;
     }
 }

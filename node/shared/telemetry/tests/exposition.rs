@@ -1,13 +1,14 @@
-//! One process, one subscriber: what `/metrics` prints, and that a collector which is down holds nothing up.
+//! Checks the output of `/metrics`, and that an unreachable collector blocks nothing. A process can install only one
+//! subscriber, so this is a single test.
 
 use std::time::Duration;
 use tim_telemetry::{Kind, Settings, Span, attribute, counter, histogram, names, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_are_printed_and_a_dead_collector_does_not_hold_the_end_up() {
+async fn metrics_render_and_dead_collector_does_not_block_shutdown() {
     let settings = Settings {
         service_instance_id: String::from("chat-0"),
-        // Nobody listens on the discard port.
+        // Nothing listens on the discard port.
         otlp_endpoint: String::from("http://127.0.0.1:9"),
         trace_ratio: 1.0,
         ..Settings::new("tim-node", "0.0.0")
@@ -15,7 +16,7 @@ async fn metrics_are_printed_and_a_dead_collector_does_not_hold_the_end_up() {
     let telemetry = start(&settings).unwrap();
     counter(&names::MESSAGE_ACCEPTED).add(3, &[attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "direct")]);
     histogram(&names::MESSAGE_ACK_DURATION).record(0.004, &[]);
-    // Many times more spans than the queue holds: they are dropped, none waits.
+    // Far more spans than the queue holds. The excess must be dropped without blocking.
     for _ in 0..20_000 {
         let root = Span::root(&names::FRAME_MESSAGE, Kind::Server);
         assert!(root.is_recording());
