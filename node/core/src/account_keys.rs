@@ -66,7 +66,6 @@ impl KeysVersion {
 /// An account's keys. A merge keeps the greater of two values whole, because the record commits to the vault's key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AccountKeys {
-    /// The version.
     pub version: KeysVersion,
     /// The signed public keys.
     pub record: Bytes,
@@ -93,9 +92,7 @@ impl AccountKeys {
 pub struct KeysUpdate {
     /// The token of the keys that are replaced, or `None` to create the first ones.
     pub token: Option<String>,
-    /// The new record.
     pub record: Bytes,
-    /// The new vault.
     pub vault: Bytes,
     /// Whether the account's encrypted conversations need new key epochs.
     pub rekey: bool,

@@ -12,7 +12,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Takes both bounds in milliseconds.
+    /// Creates a backoff from bounds in milliseconds.
     #[must_use]
     pub const fn from_millis(min: u64, max: u64) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! Decides whose view of a conversation a committed operation changes, apart from its messages.
+//! Decides which accounts to notify when a committed operation changes a conversation other than by a message.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,12 @@ use crate::id::AccountId;
 /// Which members of a room are notified, besides the affected accounts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// None.
+    /// No further members.
     #[default]
     Affected,
     /// The founder and the managers.
     Leaders,
-    /// All.
+    /// All members.
     Members,
 }
 
@@ -35,7 +35,7 @@ pub struct Outcome<'a> {
     pub kind: EntryKind,
     /// The entry's audience.
     pub audience: &'a [AccountId],
-    /// Who joined or left.
+    /// The account that joined or left.
     pub moves: Option<&'a RoomMove>,
     /// Whether an earlier attempt stored it, so that `moves` is unknown.
     pub is_retry: bool,
@@ -65,7 +65,7 @@ impl Change {
         }
     }
 
-    /// Returns who is notified of a stored submission that pins or unpins a message.
+    /// Returns the change for a stored submission that pins or unpins a message.
     #[must_use]
     pub fn of_pins(submission: &Submission) -> Option<Self> {
         match submission.operation {
@@ -85,7 +85,8 @@ impl Change {
         }
     }
 
-    /// The peer is notified only if it also gets a notice, so that a silent block stays silent.
+    /// Returns the change to a friendship or block. The peer is notified only if it also gets a notice, so that a
+    /// silent block stays silent.
     fn of_contact(submission: &Submission, kind: EntryKind) -> Self {
         let (sender, peer) = (submission.sender.clone(), submission.peer.clone());
         let is_baseline = submission.replicated.is_some() && submission.event().is_none();
@@ -150,7 +151,7 @@ mod tests {
     use crate::fixture::account;
     use crate::id::{ContentHash, ConversationId, DeviceClass, MessageKey};
 
-    /// "a" does something to "b".
+    /// A submission from "a" to "b".
     fn submission(operation: Operation) -> Submission {
         Submission {
             key: MessageKey([1; 16]),

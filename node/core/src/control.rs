@@ -1,8 +1,8 @@
-//! What the control group agrees on: the partition map, the repartitions, and the settings of the cluster.
+//! The state that the control group replicates: the partition map, the repartitions and the cluster settings.
 //!
-//! A deterministic state machine under a replicated log: [`ControlState::apply`] is all that ever changes it. The
-//! map here is an ordered directory of the fences; the truth about a range is its fence row, and the map can be
-//! read back from the fences when the group has lost everything.
+//! This is a deterministic state machine on a replicated log, changed only by [`ControlState::apply`]. The map is an
+//! ordered directory of the fences. A range's fence row is authoritative, so the map can be rebuilt from the fences if
+//! the group loses its state.
 
 mod layout;
 mod settings;
@@ -20,35 +20,35 @@ use crate::repartition::{
     MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings, is_default,
 };
 
-/// Most finished repartitions that are remembered.
+/// The maximum number of finished repartitions that are kept.
 pub const MAX_FINISHED: usize = 64;
 
-/// Longest name or value of a setting in bytes.
+/// The maximum length of a setting's name or value, in bytes.
 pub const MAX_SETTING_BYTES: usize = 4_096;
 
-/// All of it; what a snapshot of the group holds.
+/// The complete state, as stored in a snapshot of the group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ControlState {
-    /// `None` until the group was given its first map.
+    /// `None` until [`Command::Initialise`] is applied.
     pub map: Option<PartitionMap>,
-    /// Repartitions, running and remembered.
+    /// The running repartition and recently finished ones.
     pub repartitions: BTreeMap<OperationId, Repartition>,
-    /// Settings of the cluster, by name.
+    /// Cluster settings by name.
     pub settings: BTreeMap<String, String>,
-    /// Counts starts of repartitions, so that finished ones are forgotten in order.
+    /// The number of repartitions started. It orders finished ones for eviction.
     pub starts: u64,
 }
 
-/// One repartition as the group knows it.
+/// The group's record of one repartition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repartition {
-    /// How far it is.
+    /// The coordinator's last reported progress.
     pub progress: Progress,
     /// The highest coordinator term that wrote it.
     pub term: Term,
-    /// Somebody wants it cancelled.
+    /// Whether cancellation has been requested.
     pub cancel: bool,
-    /// Order of the start.
+    /// The value of [`ControlState::starts`] when it started.
     pub started: u64,
     /// Parameters of the request that started it.
     #[serde(default)]
@@ -81,10 +81,8 @@ pub struct StartOptions {
 /// The argument of [`Command::Start`]. Older nodes decode it as a [`Plan`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
-    /// The range to move.
     #[serde(flatten)]
     pub plan: Plan,
-    /// Further parameters.
     #[serde(default)]
     pub options: StartOptions,
     /// The initial settings. The plan must be reversible exactly if they have a rollback window.
@@ -102,45 +100,36 @@ impl From<Plan> for Start {
     }
 }
 
-/// A change.
+/// A command in the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Give the group its first map; ignored when it has one.
+    /// Set the first map. Ignored if the group has one.
     Initialise(PartitionMap),
-    /// Replace the map by one read back from the fences; refused unless its version is higher.
+    /// Replace the map with one rebuilt from the fences. Refused unless its version is higher.
     RestoreMap(PartitionMap),
-    /// Begin a repartition; asking again with the same plan is fine.
+    /// Start a repartition. Repeating it with the same plan has no effect.
     Start(Start),
-    /// The coordinator's progress.
+    /// Record the coordinator's progress.
     Report {
-        /// Its term.
+        /// The coordinator's term.
         term: Term,
-        /// The progress.
         progress: Progress,
     },
-    /// Ask for a cancellation.
+    /// Request cancellation.
     Cancel(OperationId),
-    /// Put the moved range of a repartition into the map; asking again is fine.
+    /// Put the moved range of a repartition into the map. Repeating it has no effect.
     Publish(OperationId),
     /// Set a setting; an empty value removes it.
-    Set {
-        /// Its name.
-        name: String,
-        /// Its value.
-        value: String,
-    },
+    Set { name: String, value: String },
     /// Replace the settings of a repartition; repeating the current ones always succeeds.
     Update {
-        /// The repartition.
         operation: OperationId,
         /// The whole desired state.
         settings: Settings,
     },
     /// Put a rollback or a join into the map; repeating it has no effect. Built by [`Command::publish`].
     PublishChange {
-        /// The repartition.
         operation: OperationId,
-        /// The change.
         change: MapChange,
     },
 }
@@ -168,16 +157,15 @@ impl Command {
     }
 }
 
-/// What a change did. A refused one changed nothing, and the same one will be refused again.
+/// The result of a command. A refused command changed nothing, and would be refused again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
-    /// Done, or done before.
+    /// The command was applied, possibly by an earlier attempt.
     Done,
-    /// Not done.
     Refused(Refused),
 }
 
-/// Why a change was refused.
+/// Why a command was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
     /// The group has no map yet.
@@ -186,10 +174,10 @@ pub enum Refused {
     /// The map offered is not newer.
     #[error("the map offered is not newer than version {version}")]
     NotNewer {
-        /// The version held.
+        /// The version of the current map.
         version: u64,
     },
-    /// Another repartition is under way; one at a time.
+    /// Another repartition is running. Only one can run at a time.
     #[error("repartition {0:?} is still under way")]
     Running(OperationId),
     /// A repartition of this name has another plan.
@@ -204,13 +192,13 @@ pub enum Refused {
     /// A higher coordinator term has written.
     #[error("superseded by a coordinator with term {}", .0.0)]
     OldTerm(Term),
-    /// It is over: another coordinator ended it.
+    /// Another coordinator has finished the repartition.
     #[error("repartition {0:?} has already finished")]
     Over(OperationId),
-    /// It has gone too far to be cancelled.
+    /// The repartition is past the point at which it can be cancelled.
     #[error("the cutover has started and can no longer be cancelled")]
     TooLate,
-    /// A setting's name is empty, or name or value are too long.
+    /// A setting's name is empty, or its name or value is too long.
     #[error("a setting name must be 1 to {MAX_SETTING_BYTES} bytes; the same maximum applies to its value")]
     BadSetting,
     /// The coordinator's progress is outdated. It must stop and start again from the group's state.
@@ -252,7 +240,7 @@ impl ControlState {
         }
     }
 
-    /// The repartition under way, if any.
+    /// Returns the running repartition, if any.
     #[must_use]
     pub fn running(&self) -> Option<&Repartition> {
         self.repartitions
@@ -299,7 +287,7 @@ impl ControlState {
         Ok(())
     }
 
-    /// Records a repartition without validating it. Recovery uses this for one that only the fences know of.
+    /// Records a repartition without validating it. Recovery uses this for one that is recorded only in the fences.
     pub fn insert(&mut self, progress: Progress, options: StartOptions) {
         self.insert_with(progress, options, Settings::default());
     }
@@ -332,7 +320,7 @@ impl ControlState {
         if held.progress.plan != progress.plan {
             return Err(Refused::OtherPlan);
         }
-        // What is over stays over: a late report must not wake it, and who sends it must not go on.
+        // A final phase never changes: a late report must not reopen it, and its sender must stop.
         if held.progress.phase.is_final() {
             return if held.progress == progress {
                 Ok(())

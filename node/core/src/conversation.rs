@@ -1,31 +1,30 @@
-//! Conversations: what is submitted, what is stored, and the pure decision between the two.
+//! Conversations: submissions, stored entries, and the pure decision that turns one into the other.
 //!
-//! # For the store: one transaction of a batch
+//! # Contract for the store
 //!
-//! The home hands over [`ConversationBatch`]es of one database. For all of them in **one** transaction:
+//! The home (the node that owns a conversation) passes the store [`ConversationBatch`]es of one database. The store
+//! processes all of them in **one** transaction:
 //!
-//! 1. Take the fences of their ranges. What a fence refuses becomes [`ConversationOutcome::Fenced`] and leaves the
-//!    transaction; the rest goes on.
-//! 2. Lock the conversation rows in key order (`SELECT … FOR UPDATE`; SQLite has the whole file). A conversation
-//!    without a row is [`ConversationState::default`]; make its row first (insert-or-ignore), so that there is
-//!    something to lock.
-//! 3. Load the [`ConversationState`] and, **under the lock**, every entry whose key is among the batch's
-//!    [`Submission::key`]s or whose (sender, client id, content hash) matches a submission that has a client id.
-//!    Those are the [`KnownEntry`]s. Load the entries that operations refer to
-//!    ([`Operation::target`]) as well, with their [`Annotations`]: those are the targets.
-//! 4. Call [`decide`]. It compares the version, looks for ids, judges rights, numbers.
-//! 5. Write what it says:
-//!    * On a [`Decision::Conflict`]: nothing.
-//!    * [`Decision::Apply`] with `changed == false`: nothing (everything was known, or refused for free).
-//!    * [`Decision::Apply`] with `changed == true`: the row becomes `state` (head, version, timestamp, relations),
-//!      and for each [`Verdict::Store`] the entry is inserted; those it erases become tombstones: the body goes,
-//!      what a retry is recognised by stays. When the verdict's `becomes_friends` is set, both
-//!      accounts' lists of conversations must already be durable in their own partitions (see [`Operation`]). A room
-//!      that differs, the rows of its `members` and the changed `annotations` are written, too. So are a changed key
-//!      epoch, and the [`Grants`] or [`MemberList`] in the body of a stored submission.
-//! 6. Read the member rows of the conversation's accounts, for [`ConversationOutcome::Done`]'s cursors; where an account
-//!    and class stand is said by [`starting_cursor`]. None for a room, which may have any number of them.
-//! 7. Commit. When the commit's fate is not known, say [`BatchResult::Unknown`] and nothing else.
+//! 1. Take the fences of their ranges. A conversation that a fence refuses becomes [`ConversationOutcome::Fenced`] and
+//!    is left out; the others continue.
+//! 2. Lock the conversation rows in key order (`SELECT … FOR UPDATE`; SQLite locks the whole file). A conversation
+//!    without a row is [`ConversationState::default`]. Create its row first (insert-or-ignore), so that there is a row
+//!    to lock.
+//! 3. Load the [`ConversationState`] and, **under the lock**, the [`KnownEntry`]s: every entry whose key is among the
+//!    batch's [`Submission::key`]s, or whose (sender, client ID, content hash) matches a submission that has a client
+//!    ID. Also load the targets: the entries that operations refer to ([`Operation::target`]), with their
+//!    [`Annotations`].
+//! 4. Call [`decide`]. It compares the version, detects duplicates, checks permissions and assigns sequence numbers.
+//! 5. Write the result. For [`Decision::Conflict`], or [`Decision::Apply`] with `changed == false`, there is nothing to
+//!    write. Otherwise update the row to `state` (head, version, timestamp, relations) and insert the entry of each
+//!    [`Verdict::Store`]. Entries that it erases become tombstones: the body is removed, and the fields that identify a
+//!    retry stay. If a verdict has `becomes_friends`, both accounts' conversation lists must already be durable in
+//!    their own partitions (see [`Operation`]). Also write a changed room, the rows in `members`, the changed
+//!    `annotations`, a changed key epoch, and the [`Grants`] or [`MemberList`] in the body of a stored submission.
+//! 6. Read the member rows of the conversation's accounts, for the cursors in [`ConversationOutcome::Done`];
+//!    [`starting_cursor`] finds the position of an account and class. Skip this for a room, which may have any number
+//!    of members.
+//! 7. Commit. If the outcome of the commit is unknown, return only [`BatchResult::Unknown`].
 
 mod annotations;
 mod batch;
@@ -76,18 +75,18 @@ pub use room::{
 pub use settled::SettledNotices;
 pub use submission::{Operation, Submission};
 
-/// The locked row of a conversation, as far as decisions need it.
+/// The parts of a conversation's locked row that decisions need.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConversationState {
-    /// Number of the newest entry; 0 for none.
+    /// The sequence number of the newest entry; 0 for none.
     pub head: Seq,
     /// Counts the transactions that changed this row.
     pub version: Version,
     /// Timestamp of the newest entry in Unix nanoseconds; 0 for none.
     pub last_timestamp_ns: i64,
-    /// What the two accounts of a direct conversation are to each other.
+    /// The friendship and blocks between the two accounts of a direct conversation.
     pub relations: Relations,
-    /// The room that the conversation is.
+    /// Set if the conversation is a room.
     pub room: Option<Arc<Room>>,
     /// The replication state, once the conversation has an event.
     pub replica: Option<Arc<Replica>>,
@@ -95,26 +94,25 @@ pub struct ConversationState {
     pub key_epoch: u64,
 }
 
-/// How far one class of an account's devices has confirmed a conversation.
+/// The delivery cursor of one device class of an account in a conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberCursor {
-    /// Whose.
     pub account: AccountId,
-    /// Which class of devices.
     pub class: DeviceClass,
-    /// Everything up to here is confirmed.
+    /// All entries up to here are acknowledged.
     pub cursor: Seq,
 }
 
-/// Where a class of devices stands: at its own cursor. Without one it has missed everything so far: classes that log in for
-/// the first time get theirs then, see [`newcomers_cursor`].
+/// Returns a device class's cursor, or 0 if it has none. A class gets its cursors at its first login; see
+/// [`newcomers_cursor`].
 #[must_use]
 pub fn starting_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
     own_cursor(cursors, account, class).unwrap_or_default()
 }
 
-/// Where a class of devices begins that logs in for the first time: at what the account's other devices have confirmed, so that
-/// it is not given what was read long ago. A cursor of its own, from an attempt that was broken off, comes first.
+/// Returns the initial cursor of a device class at its first login: the furthest cursor of the account's other classes,
+/// so that it does not receive messages that were read long ago. A cursor of its own, left by an interrupted login,
+/// takes precedence.
 #[must_use]
 pub fn newcomers_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
     let of_account = cursors.iter().filter(|cursor| cursor.account == *account);
@@ -135,7 +133,7 @@ mod tests {
     use crate::fixture::account;
 
     #[test]
-    fn only_a_class_that_is_new_begins_where_others_are() {
+    fn only_a_new_device_class_inherits_a_cursor() {
         let cursor = |name, class, cursor| MemberCursor {
             account: account(name),
             class: DeviceClass(class),

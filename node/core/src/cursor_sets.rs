@@ -1,14 +1,14 @@
-//! Which classes of devices share a delivered cursor.
+//! Groups of device classes that share a delivery cursor.
 //!
-//! By default each class has its own: what a telephone has confirmed still waits for the laptop. Of a set of classes that
-//! shares one, what one device has confirmed none of the set is given again, as with the reference engine.
+//! By default each class has its own, so a message that a phone has acknowledged is still delivered to the laptop.
+//! Within a group, a message that one device has acknowledged is not delivered to the others again, as in upstream tim.
 
 use crate::id::DeviceClass;
 
-/// How many classes there are: `termtyp` is one byte.
+/// The number of classes: `termtyp` is one byte.
 const CLASSES: usize = 256;
 
-/// The class under which each class keeps its cursor.
+/// Maps each class to the class under which its cursor is stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct CursorSets([i8; CLASSES]);
 
@@ -20,7 +20,7 @@ impl std::fmt::Debug for CursorSets {
 }
 
 impl Default for CursorSets {
-    /// Each class has its own.
+    /// Gives each class its own cursor.
     fn default() -> Self {
         Self(std::array::from_fn(|place| place as u8 as i8))
     }
@@ -31,13 +31,14 @@ fn place(class: DeviceClass) -> usize {
 }
 
 impl CursorSets {
-    /// All devices of an account share one.
+    /// Makes all devices of an account share one cursor.
     #[must_use]
     pub fn one_for_all() -> Self {
         Self([0; CLASSES])
     }
 
-    /// The classes of each set share one, kept under the smallest class of the set; all others have their own.
+    /// Makes the classes of each set share one cursor, stored under the set's smallest class. All other classes have
+    /// their own.
     #[must_use]
     pub fn shared(sets: &[Vec<i8>]) -> Self {
         let mut shared = Self::default();
@@ -52,7 +53,7 @@ impl CursorSets {
         shared
     }
 
-    /// The class under which the cursor of a class is kept.
+    /// Returns the class under which a class's cursor is stored.
     #[must_use]
     pub fn of(&self, class: DeviceClass) -> DeviceClass {
         DeviceClass(self.0[place(class)])
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_has_one_cursor_and_others_their_own() {
+    fn only_classes_in_a_set_share_a_cursor() {
         let sets = CursorSets::shared(&[vec![5, 2, -7], vec![1, 3]]);
         for (class, kept) in [
             (5, -7),

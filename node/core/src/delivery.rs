@@ -1,11 +1,11 @@
-//! From a commit to the recipients' nodes: look up where their sessions are, then send.
+//! Delivers committed entries: looks up the recipients' sessions, and then pushes the entries to their nodes.
 //!
-//! The order is commit, then look up; a session registers, then looks for undelivered messages. As both meet at
-//! one copy of the presence shard, one of them sees the other. "Nobody" is never remembered; "unknown" is asked
-//! again for a while and then left to the sessions' own search for undelivered messages, which the [`Ledger`] triggers.
+//! The home commits and then looks up; a session registers and then searches for undelivered messages. Both use the
+//! same copy of the presence shard, so at least one of them sees the other. An offline result is never cached. An
+//! unknown result is retried for a while, and then left to the sessions' own search, which the [`Ledger`] triggers.
 //!
-//! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a later
-//! batch, and serves any other session.
+//! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a
+//! later batch, and serves any other session.
 
 pub(crate) mod ledger;
 mod locations;
@@ -32,99 +32,82 @@ pub use machine::Delivery;
 /// Entries of one conversation that have just become durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Which conversation.
     pub conversation: ConversationId,
-    /// Who is in the room, shared with its home, as there may be very many; nobody in other conversations.
+    /// The room's members, shared with the home because there may be very many. Empty in other conversations.
     pub members: OrdSet<AccountId>,
-    /// Who else is told: both sides of a conversation of two, or who was in the room until now.
+    /// Further recipients: both sides of a direct conversation, or the audience of a room notice.
     pub others: Vec<AccountId>,
-    /// In order; each with the session whose submission it was, which is told by the answer to it.
+    /// The entries in order, each with the session that submitted it. That session gets the entry in its
+    /// acknowledgement.
     pub entries: Vec<(Arc<Entry>, SessionId)>,
-    /// Places of messages that these entries erased: what still waits for its receiver goes without them.
+    /// The `seq`s of the messages that these entries erased. Pending deliveries of those messages become tombstones.
     pub erased: Vec<Seq>,
-    /// Delivered cursors as of the commit; empty when not known, and in rooms.
+    /// The delivery cursors as of the commit. Empty if they are unknown, and in rooms.
     pub cursors: Vec<MemberCursor>,
 }
 
 /// Entries for one session, as sent to its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Push {
-    /// Which session.
     pub session: SessionId,
-    /// Which conversation.
     pub conversation: ConversationId,
-    /// In order, without gap unless the session's own are left out.
+    /// In order, and without gaps unless the session's own entries are omitted.
     pub entries: Vec<Arc<Entry>>,
-    /// The delivered cursor of the session's class as of the commit, where known.
+    /// The delivery cursor of the session's class as of the commit, if known.
     pub cursor: Option<Seq>,
     /// Its number in the sender's [`Ledger`]. `None` within a node, and from nodes of 0.2.0.
     pub number: Option<u64>,
 }
 
-/// What happens to the deliveries.
+/// An input of [`Delivery`].
 #[derive(Debug, Clone)]
 pub enum Event {
     /// Entries have become durable.
     Committed(Vec<Committed>),
-    /// An owner answered; one look-up per account asked for, in order.
-    Answered {
-        /// Which question.
-        request: u64,
-        /// The answers.
-        lookups: Vec<Lookup>,
-    },
-    /// An owner could not be asked.
-    AskFailed {
-        /// Which question.
-        request: u64,
-    },
-    /// Another set of nodes serves.
+    /// The response to [`Effect::Ask`]: one result per account, in order.
+    Answered { request: u64, lookups: Vec<Lookup> },
+    /// An [`Effect::Ask`] could not be sent.
+    AskFailed { request: u64 },
+    /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for the deliveries.
+/// An I/O operation that the shell performs for [`Delivery`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Ask an owner where accounts are.
+    /// Look up the sessions of accounts at their presence primary.
     Ask {
-        /// Which owner.
         to: NodeName,
-        /// Answer with this.
+        /// The ID to use in the response.
         request: u64,
-        /// The view in which it is the owner.
+        /// The view in which `to` is the primary.
         view: ViewHash,
-        /// Whom.
         accounts: Vec<AccountId>,
     },
-    /// Send entries to the node of sessions; one batch per node, losing it is allowed.
-    Send {
-        /// Which node.
-        to: NodeName,
-        /// What.
-        pushes: Vec<Push>,
-    },
+    /// Send entries to the node that holds their sessions, in one batch per node. The batch may be lost.
+    Send { to: NodeName, pushes: Vec<Push> },
 }
 
-/// Limits and waits of the deliveries.
+/// Limits and timeouts of delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Most accounts whose whereabouts are being asked; beyond, the sessions' own search has to do.
+    /// The maximum number of pending account lookups. Further recipients rely on their sessions' own search.
     pub max_pending: usize,
-    /// Most accounts in one question: a room of any size asks with several, side by side.
+    /// The maximum number of accounts in one lookup request. A larger room uses several requests in parallel.
     pub max_accounts_per_ask: usize,
-    /// How long an owner may take to answer, in milliseconds.
+    /// The timeout of a lookup, in milliseconds.
     pub ask_timeout_ms: u64,
-    /// First wait after "unknown", in milliseconds; doubles.
+    /// The first backoff after an unknown result, in milliseconds. It doubles with each retry.
     pub retry_min_ms: u64,
-    /// Longest wait after "unknown", in milliseconds.
+    /// The longest backoff after an unknown result, in milliseconds.
     pub retry_max_ms: u64,
-    /// How often an account is asked for at most.
+    /// The maximum number of lookups per account and commit.
     pub max_asks: u32,
     /// The cache of sessions.
     pub locations: LocationConfig,
-    /// Which classes of devices share a cursor.
+    /// The device classes that share a cursor.
     pub cursor_sets: CursorSets,
     /// Planted bugs; none outside the simulator.
     pub mutations: Mutations,

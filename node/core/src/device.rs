@@ -73,11 +73,11 @@ pub struct Device {
     /// When it last logged in or was removed, in Unix milliseconds. It rises with every change.
     pub changed_ms: i64,
     is_removed: bool,
-    /// What it reported.
+    /// The identity that it reported at login.
     pub identity: Identity,
 }
 
-/// What a registration must take into account besides the list.
+/// The inputs of a registration besides the device list.
 #[derive(Debug, Clone, Copy)]
 pub struct Constraints<'a> {
     /// Classes that have cursors. Those that were never assigned belong to clients with that `termtyp`.
@@ -284,7 +284,7 @@ impl DeviceList {
         }
     }
 
-    /// Returns the new `changed_ms`.
+    /// Writes a class's register and returns the new `changed_ms`.
     fn write(&mut self, class: DeviceClass, identity: Identity, is_removed: bool, now_ms: i64) -> i64 {
         let earliest = self
             .devices

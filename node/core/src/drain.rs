@@ -1,8 +1,8 @@
-//! Taking a node out of service without losing or doubling anything.
+//! Takes a node out of service without losing or duplicating messages.
 //!
-//! First the view drops the node, so that homes, shards and leadership move; then, session by session, no new
-//! deliveries, outstanding confirmations awaited for a bounded time, cursors durable, close 1012. A drain lives as
-//! long as somebody asks for it; then the node serves again.
+//! First the node leaves the view, so that homes, presence shards and leadership move. Then, for each session, it stops
+//! new deliveries, waits a bounded time for outstanding acknowledgements, makes the cursors durable and closes the
+//! connection with code 1012. A drain is a lease: unless it is renewed, the node serves again.
 
 mod machine;
 #[cfg(test)]
@@ -14,35 +14,35 @@ use crate::id::SessionId;
 
 pub use machine::Drain;
 
-/// Where a drain stands.
+/// The phase of a drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     /// Not draining.
     Serving,
-    /// The others are being told; until their views drop this node.
+    /// Waiting for the other nodes to drop this node from their views.
     LeavingView,
     /// Tenures end and leadership moves.
     HandingOver,
     /// Sessions are closed one after another.
     ClosingSessions,
-    /// Nothing is left here; the process may end.
+    /// Nothing is left on the node, and the process may exit.
     Drained,
 }
 
-/// What happens to a drain.
+/// An input of [`Drain`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody wants the node drained; repeated while he does.
+    /// A request to drain the node. Repeating it renews the lease.
     Asked,
-    /// Somebody wants the node to serve: at once, without waiting for the lease to end.
+    /// A request to serve again at once, without waiting for the lease to expire.
     Undrain,
-    /// The sessions that are open now; given when [`Effect::ListSessions`] asks for it.
+    /// The open sessions, in response to [`Effect::ListSessions`].
     Sessions(Vec<SessionId>),
-    /// This node's own view no longer has it, and gossip has had time to tell the others.
+    /// This node has left its own view, and gossip has had time to inform the others.
     LeftView,
     /// Homes hold nothing in flight, and this node leads no group.
     HandedOver,
-    /// A session has no outstanding confirmation and its cursors are durable.
+    /// A session has no outstanding acknowledgement, and its cursors are durable.
     Settled(SessionId),
     /// A session's socket is closed.
     Closed(SessionId),
@@ -50,20 +50,20 @@ pub enum Event {
     Timer,
 }
 
-/// What the shell has to do for a drain.
+/// An action that the shell performs for [`Drain`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Announce that this node no longer serves; no new logins.
+    /// Announce that this node has stopped serving, and refuse new logins.
     LeaveView,
-    /// Announce that this node serves again; take logins.
+    /// Announce that this node serves again, and accept logins.
     JoinView,
     /// Give up all homes and shards, and hand over leadership.
     HandOver,
-    /// Answer with [`Event::Sessions`].
+    /// Respond with [`Event::Sessions`].
     ListSessions,
     /// Stop deliveries to a session and report when it is settled.
     SettleSession(SessionId),
-    /// Deliver to a session again that was to be settled and is not closed.
+    /// Resume deliveries to a session that was settling and has not been closed.
     ResumeSession(SessionId),
     /// Close a session's socket with 1012.
     CloseSession(SessionId),
@@ -71,18 +71,18 @@ pub enum Effect {
     Drained,
 }
 
-/// Limits and waits of a drain.
+/// Limits and timeouts of a drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// A drain nobody asked for again within this time ends, in milliseconds.
+    /// The drain ends unless it is requested again within this many milliseconds.
     pub lease_ms: u64,
-    /// How long to wait for the view and the hand-over each, in milliseconds.
+    /// The timeout for leaving the view, and again for the handover, in milliseconds.
     pub step_timeout_ms: u64,
     /// How long a session may take to settle, in milliseconds.
     pub settle_timeout_ms: u64,
-    /// Sessions settling at the same time.
+    /// The maximum number of sessions that settle concurrently.
     pub parallel_sessions: usize,
-    /// The whole drain, in milliseconds; then the rest is closed at once.
+    /// The time limit of the whole drain, in milliseconds. After it, the remaining sessions are closed at once.
     pub deadline_ms: u64,
 }
 

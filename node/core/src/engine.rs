@@ -3,7 +3,7 @@
 //! The engine consists of one or more [`Shard`]s that can run in parallel. A conversation belongs to one shard, which
 //! holds its lanes, its home and its deliveries, so shards never send to each other. Shard 0 also runs the registrar
 //! and makes all writes to the presence registry. Every shard reads the registry directly, under a lock. A session is
-//! reported as registered only after that write, so it is either found by a look-up or finds the message itself.
+//! reported as registered only after that write, so it is either found by a lookup or finds the message itself.
 //!
 //! The driver passes each [`Input`] to the shard that [`Input::shard`] names, in order, and carries out the [`Effect`]s.
 //! Peers do not know how many shards a node has.

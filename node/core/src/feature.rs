@@ -1,6 +1,6 @@
-//! The cluster's feature level: which formats every node can read, and so which ones may be written.
+//! The cluster's feature level: the formats that every node can read, and that may therefore be written.
 //!
-//! Code that writes a new format asks [`FeatureGate::enables`] first. [`upgrade`] decides when the level rises.
+//! Code that writes a new format checks [`FeatureGate::enables`] first. [`upgrade`] decides when the level rises.
 //! `CONTRIBUTING.md` explains how to add a feature.
 
 pub mod upgrade;

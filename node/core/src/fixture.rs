@@ -1,4 +1,4 @@
-//! What the tests of this crate talk about.
+//! Shared fixtures for the tests of this crate.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(crate) fn foreign() -> Option<Box<ForeignSession>> {
     }))
 }
 
-/// A view of nodes in no zone, each in its first life.
+/// Returns a view of nodes without zones, each in its first generation.
 pub(crate) fn view(names: &[&str]) -> Arc<View> {
     let info = |name: &&str| NodeInfo {
         name: node(name),
@@ -37,13 +37,13 @@ pub(crate) fn view(names: &[&str]) -> Arc<View> {
     Arc::new(View::new(names.iter().map(info).collect()))
 }
 
-/// The same with nodes on their way out.
+/// Returns a view that also has draining nodes.
 pub(crate) fn view_with_leaving(names: &[&str], leaving: &[&str]) -> Arc<View> {
     let view = View::clone(&view(names));
     Arc::new(view.with_leaving(leaving.iter().map(|name| node(name))))
 }
 
-/// What a database with friends in it would commit.
+/// Returns what a database would commit if all accounts were friends.
 pub(crate) fn commit(batches: &[ConversationBatch]) -> BatchResult {
     let outcomes = batches.iter().map(|batch| {
         let state = ConversationState {

@@ -1,10 +1,10 @@
-//! The home of conversations: numbers and stores what is submitted, many conversations per transaction.
+//! The home (owner node) of conversations. It numbers and stores submissions, many conversations per transaction.
 //!
-//! A conversation is at home here from the time it was loaded until its *tenure* ends. While it lasts the home
-//! knows the version the database must have; a commit that finds another one is a conflict, which ends the tenure.
-//! The home never retries a conflict by itself and never settles an unknown outcome by itself: everything without
-//! an outcome is answered [`crate::submit::Answer::Conflict`], in order, and the lanes open anew and send again.
-//! So a home that was stopped for an hour and wakes can only meet conflicts.
+//! A *tenure* is the period from loading a conversation until the home gives it up. During it, the home knows the
+//! version that the database must have. A commit that finds another version is a conflict, which ends the tenure. The
+//! home never retries a conflict or resolves an unknown outcome itself: it responds to every submission without an
+//! outcome with [`crate::submit::Answer::Conflict`], in order, and the lanes reopen and resend. A home that resumes
+//! after stalling for an hour can therefore only hit conflicts.
 
 mod batch;
 mod held_back;
@@ -29,20 +29,20 @@ use crate::view::View;
 pub use machine::Home;
 pub use pacing::PacingConfig;
 
-/// Names a batch or load under way.
+/// Identifies a batch or load in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
-/// What a load found for one conversation.
+/// The result of loading one conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Load {
     /// The row's version (0 for a conversation that does not exist yet).
     Version(Version),
-    /// The version of a room, and who is in it.
+    /// The version and the members of a room.
     Room {
         /// The row's version.
         version: Version,
-        /// Who takes part, in order. Read at that version or a later one, which the next commit will meet as a conflict.
+        /// The members, sorted. They may have been read at a later version, in which case the next commit conflicts.
         members: Vec<AccountId>,
         /// [`crate::conversation::Room::members_since`].
         members_since: Seq,
@@ -51,154 +51,134 @@ pub enum Load {
     Fenced(crate::conversation::FenceRefusal),
 }
 
-/// What happens to a home.
+/// An input of [`Home`].
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A lane asks to open a conversation.
+    /// A lane requests to open a conversation.
     Open {
         /// The lane's node.
         from: NodeName,
-        /// Which lane.
         lane: LaneId,
-        /// Its attempt.
         attempt: u64,
         /// A fresh random number, used if a tenure begins.
         tenure: Tenure,
     },
-    /// A lane submits.
+    /// A lane sends a submission.
     Submit {
         /// The lane's node.
         from: NodeName,
-        /// The place in the lane.
+        /// The submission's position in the lane.
         stamp: LaneStamp,
-        /// What.
         submission: Arc<Submission>,
     },
-    /// [`Effect::Load`] has an answer; one per conversation, in order. `None` when the database did not answer.
+    /// The result of [`Effect::Load`]: one per conversation, in order, or `None` if the database failed.
     Loaded {
-        /// Which load.
         request: RequestId,
-        /// What was found.
         found: Option<Vec<Load>>,
     },
-    /// [`Effect::RunBatch`] has ended.
-    BatchDone {
-        /// Which batch.
-        request: RequestId,
-        /// How.
-        result: BatchResult,
-    },
-    /// Another set of nodes serves. Conversations that have another home now are given up.
+    /// The result of [`Effect::RunBatch`].
+    BatchDone { request: RequestId, result: BatchResult },
+    /// The set of serving nodes changed. Conversations whose home has moved are given up.
     ViewChanged(Arc<View>),
     /// A newer partition map is known.
     MapChanged(Arc<PartitionMap>),
-    /// The node found itself late or declared dead: every tenure ends.
+    /// The node stalled or was marked as failed: every tenure ends.
     GiveUp,
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for a home.
+/// An I/O operation that the shell performs for [`Home`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Read the versions of conversations, under their fences, in one transaction.
     Load {
-        /// Answer with this.
+        /// The ID to use in the response.
         request: RequestId,
-        /// Which database.
         database: DatabaseName,
-        /// Which conversations, each with the epoch of its range.
+        /// The conversations, each with the epoch of its range.
         conversations: Vec<(ConversationId, Epoch)>,
     },
     /// Run one transaction as [`crate::conversation`] describes.
     RunBatch {
-        /// Answer with this.
+        /// The ID to use in the response.
         request: RequestId,
-        /// Which database.
         database: DatabaseName,
         /// The conversations, in key order.
         conversations: Vec<ConversationBatch>,
     },
-    /// A conversation is open.
+    /// Notify a lane that its conversation is open.
     Opened {
         /// The lane's node.
         to: NodeName,
-        /// Which lane.
         lane: LaneId,
-        /// Its attempt.
         attempt: u64,
-        /// The stay to name.
+        /// The tenure that the lane's submissions must name.
         tenure: Tenure,
     },
-    /// A conversation is not opened.
+    /// Notify a lane that its conversation was not opened.
     OpenRefused {
         /// The lane's node.
         to: NodeName,
-        /// Which lane.
         lane: LaneId,
-        /// Its attempt.
         attempt: u64,
-        /// Why.
         reason: OpenRefusal,
     },
-    /// Answer one submission.
+    /// Respond to one submission.
     Answer {
         /// The lane's node.
         to: NodeName,
-        /// Which lane.
         lane: LaneId,
-        /// Its attempt.
         attempt: u64,
-        /// Which submission of the attempt.
+        /// The submission's index within the attempt.
         index: u32,
-        /// The answer.
         answer: Answer,
     },
     /// Entries are durable: look up the recipients and send ([`crate::delivery`]).
     Committed(Committed),
-    /// A fence knows of a change this node does not: take the newer map from any peer.
+    /// A fence is newer than this node's partition map: fetch the map from any peer.
     NeedMap,
 }
 
-/// Limits and waits of a home.
+/// Limits and intervals of a home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Most submissions in one transaction.
+    /// The maximum number of submissions in one transaction.
     pub max_batch: usize,
-    /// Most submissions waiting in one conversation; more are answered busy.
+    /// The maximum number of queued submissions per conversation. Further ones get a busy response.
     pub max_queue_per_conversation: usize,
-    /// Most submissions waiting altogether; more are answered busy.
+    /// The maximum total of queued submissions. Further ones get a busy response.
     pub max_queue: usize,
-    /// Transactions in flight per database whose conversations share a home (SQLite has one writer).
+    /// The limit on concurrent transactions for a database whose conversations share one home (SQLite has one writer).
     pub in_flight_per_database: usize,
-    /// Transactions in flight per database of conversations with homes of their own.
+    /// The limit on concurrent transactions for a database whose conversations are spread over homes.
     pub in_flight_per_server: usize,
-    /// Conversations that have to wait before a transaction is started beside one that is under way. Fewer wait for its
-    /// end and go together: several small transactions cost more than one, and are no faster where the server has
-    /// little time to spare.
+    /// The number of ready conversations at which a transaction starts while another is in flight. Fewer wait for it to
+    /// end and are batched: several small transactions cost more than one, and are no faster on a busy server.
     pub ready_for_another: usize,
-    /// After so long another is started all the same, in milliseconds: the one under way may wait for a lock.
+    /// After this many milliseconds another transaction starts anyway, because the one in flight may be waiting for a
+    /// lock.
     pub another_after_ms: u64,
     /// The wait between transactions under load.
     pub pacing: PacingConfig,
-    /// First wait after a failed transaction, in milliseconds; doubles.
+    /// The first backoff after a failed transaction, in milliseconds. It doubles with each failure.
     pub retry_min_ms: u64,
-    /// Longest wait after a failed transaction, in milliseconds.
+    /// The longest backoff after a failed transaction, in milliseconds.
     pub retry_max_ms: u64,
-    /// Wait before a conversation that a fence refused is tried again, in milliseconds.
+    /// The delay before retrying a conversation that a fence refused, in milliseconds.
     pub fence_retry_ms: u64,
-    /// Most members of a room.
+    /// The maximum number of members of a room.
     pub room_members_max: u32,
     /// The same limit for an encrypted room.
     pub encrypted_members_max: u32,
-    /// Most conversations kept in memory. If none can be evicted, opening another is answered busy.
+    /// The maximum number of cached conversations. If none can be evicted, opening another gets a busy response.
     pub max_conversations: usize,
-    /// Most members of all rooms kept in memory. If no room can be evicted, opening another is answered busy. A room that
-    /// is the only one may have more.
+    /// The maximum total of cached room members. If no room can be evicted, opening another gets a busy response. A
+    /// single room may exceed the limit.
     pub max_room_members_held: usize,
-    /// A conversation that was not used for this long is forgotten, in milliseconds.
+    /// A conversation is evicted after being idle for this many milliseconds.
     pub idle_ms: u64,
-    /// Which classes of devices share a cursor.
+    /// The device classes that share a cursor.
     pub cursor_sets: CursorSets,
     /// Planted bugs; none outside the simulator.
     pub mutations: Mutations,

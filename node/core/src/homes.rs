@@ -1,7 +1,7 @@
-//! Which node is the home of a conversation. A contract between nodes and versions, like [`crate::placement`].
+//! Chooses the home of each conversation. Like [`crate::placement`], this is a contract between nodes and versions.
 //!
-//! A database's *writers* are the nodes that hold its homes. Each database server gets as many as its share of the slots
-//! is of the nodes, so its transactions stay large when nodes and databases are added together.
+//! A database's *writers* are the nodes that hold its homes. Each database server gets a share of the nodes equal to
+//! its share of the slots, so its transactions stay large when nodes and databases are added together.
 
 use std::cmp::Reverse;
 
@@ -22,7 +22,7 @@ pub struct Homes {
 struct Writers {
     database: DatabaseName,
     nodes: Vec<NodeInfo>,
-    /// How many it still lacks.
+    /// The number of writers still to be assigned.
     vacancies: usize,
 }
 
@@ -43,7 +43,8 @@ impl Homes {
         homes
     }
 
-    /// Rendezvous hashing with bounded loads: no node writes to another database while one that could take it writes to fewer.
+    /// Assigns writers by rendezvous hashing with bounded loads: no node gets another database while an eligible node
+    /// has fewer.
     fn fill_vacancies(&mut self, nodes: &[NodeInfo]) {
         let mut candidates = Vec::new();
         for (database, writers) in self.databases.iter().enumerate() {

@@ -1,14 +1,14 @@
-//! The names of things: small types, so that an account cannot be passed where a conversation is meant.
+//! Newtypes for IDs and counters, so that an account cannot be passed where a conversation is expected.
 
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// Longest account id, room id or node name in bytes.
+/// The maximum length of an account ID, room ID or node name, in bytes.
 pub const MAX_NAME_BYTES: usize = 64;
 
-/// A name was empty or longer than [`MAX_NAME_BYTES`]. Nothing changed; the same name fails again.
+/// A name was empty or longer than [`MAX_NAME_BYTES`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a name must be 1 to {MAX_NAME_BYTES} bytes, found {length}")]
 pub struct BadName {
@@ -24,10 +24,10 @@ macro_rules! name_type {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Takes a name of 1 to [`MAX_NAME_BYTES`] bytes.
+            /// Validates a name of 1 to [`MAX_NAME_BYTES`] bytes.
             ///
             /// # Errors
-            /// [`BadName`] for an empty or too long one.
+            /// [`BadName`] if it is empty or too long.
             pub fn new(name: impl AsRef<str>) -> Result<Self, BadName> {
                 let name = name.as_ref();
                 if name.is_empty() || name.len() > MAX_NAME_BYTES {
@@ -36,13 +36,12 @@ macro_rules! name_type {
                 Ok(Self(Arc::from(name)))
             }
 
-            /// The name as text.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }
 
-            /// The bytes that are hashed and compared.
+            /// Returns the bytes that are hashed and compared.
             #[must_use]
             pub fn as_bytes(&self) -> &[u8] {
                 self.0.as_bytes()
@@ -88,18 +87,18 @@ name_type!(
     AccountId
 );
 
-/// Who sends what no account sends. The separator of frames is in it, which no account's id may hold.
+/// The sender of system messages. It contains the frame separator, which no account's ID may contain.
 const SYSTEM: &str = "|system";
 const VACANT: &str = "|vacant";
 
 impl AccountId {
-    /// The sender of system messages.
+    /// Returns the sender of system messages.
     #[must_use]
     pub fn system() -> Self {
         Self(Arc::from(SYSTEM))
     }
 
-    /// Stands for a room's deleted founder until data centres agree on a successor.
+    /// Returns the placeholder for a room's deleted founder, used until data centres agree on a successor.
     #[must_use]
     pub fn vacant() -> Self {
         Self(Arc::from(VACANT))
@@ -117,7 +116,7 @@ name_type!(
     RoomId
 );
 name_type!(
-    /// A virtual room: where live streams meet. Not stored, and gone some time after the last push.
+    /// A virtual room: the channel of a live stream. It is not stored, and expires some time after the last push.
     VirtualRoomId
 );
 name_type!(
@@ -150,11 +149,11 @@ number_type!(
     SessionId(u64)
 );
 number_type!(
-    /// Grows with each life of the thing it belongs to (a process, a session).
+    /// Increases with each incarnation of a process or session.
     Generation(u64)
 );
 number_type!(
-    /// The place of an entry in its conversation: 1, 2, 3 …; 0 means "before the first".
+    /// The sequence number of an entry in its conversation, from 1. 0 means before the first entry.
     Seq(u64)
 );
 number_type!(
@@ -170,7 +169,7 @@ number_type!(
     Version(u64)
 );
 number_type!(
-    /// The number of a range's own last change.
+    /// The version of a slot range. It rises with each change to that range.
     Epoch(u64)
 );
 number_type!(
@@ -186,7 +185,7 @@ number_type!(
     DeviceClass(i8)
 );
 number_type!(
-    /// Identifies a set of nodes; equal exactly when the sets are.
+    /// Identifies a set of nodes. Equal hashes mean equal sets.
     ViewHash(u64)
 );
 number_type!(
@@ -194,12 +193,12 @@ number_type!(
     Term(u64)
 );
 number_type!(
-    /// One stay of a conversation at a home: random, made when the home loads it.
+    /// Identifies one period of a home's ownership of a conversation. It is random, and chosen when the home loads it.
     Tenure(u64)
 );
 
 impl Seq {
-    /// The place after this one.
+    /// Returns the following sequence number.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
@@ -207,7 +206,7 @@ impl Seq {
 }
 
 impl Version {
-    /// The version after one more committed change.
+    /// Returns the version after one more committed change.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
@@ -215,7 +214,7 @@ impl Version {
 }
 
 impl ShardId {
-    /// The bytes over which the owners of this shard are chosen.
+    /// Returns the key from which this shard's owners are chosen.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 2] {
         self.0.to_be_bytes()
@@ -246,22 +245,22 @@ macro_rules! bytes16_type {
 }
 
 bytes16_type!(
-    /// A conversation; how it is derived is said at [`crate::placement::direct_conversation`].
+    /// A conversation. See [`crate::placement::direct_conversation`] for how the ID is derived.
     ConversationId
 );
 bytes16_type!(
-    /// The identity of one message: its millisecond and random bits, made by the node of the sending session. It is the same for
-    /// every attempt, and so is the client's own id.
+    /// The idempotency key of one message: a millisecond timestamp and random bits, chosen by the sending session's
+    /// node. Like the client's own ID, it is the same in every attempt.
     MessageKey
 );
 bytes16_type!(
-    /// What tells two messages with the same client id apart. Whoever stores it keys it first, so that the
-    /// database cannot be searched for guessed texts.
+    /// Distinguishes two messages with the same client ID. The store keys it before writing it, so that the database
+    /// cannot be searched for guessed texts.
     ContentHash
 );
 
 impl MessageKey {
-    /// It follows the time, with which keys begin.
+    /// The mark of an administrator's key. It follows the timestamp with which keys begin.
     const ADMINISTRATOR: [u8; 4] = *b"admn";
 
     /// Marks the key of an administrator's moderation. The mark reaches other data centres in the stamps of registers.
@@ -277,10 +276,10 @@ impl MessageKey {
         self.0[6..10] == Self::ADMINISTRATOR
     }
 
-    /// The `id` clients see for a message that brought none: positive, never zero.
+    /// Returns the `id` that clients see for a message without a client ID. It is always positive.
     #[must_use]
     pub fn wire_id(&self) -> i64 {
-        // The other half may begin with the time.
+        // The first half may begin with the timestamp.
         let [.., a, b, c, d, e, f, g, h] = self.0;
         let id = i64::from_be_bytes([a, b, c, d, e, f, g, h]) & i64::MAX;
         id.max(1)

@@ -20,7 +20,7 @@ use crate::id::{AccountId, Seq, Version};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key(pub [u8; 6]);
 
-/// An account's place in a conversation.
+/// An account's relationship to a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relationship {
     /// The relations of the two accounts.
@@ -46,7 +46,6 @@ pub struct Summary {
     pub is_replicated: bool,
     /// Whether it is end-to-end encrypted.
     pub is_encrypted: bool,
-    /// The account's place in it.
     pub relationship: Relationship,
     /// Whether the account has pinned it.
     pub pinned: bool,
@@ -54,7 +53,7 @@ pub struct Summary {
     pub member_versions: [u64; 2],
 }
 
-/// A conversation as paging sees it.
+/// The fields of a conversation that paging needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Item {
     /// Its key in the list.
@@ -130,7 +129,7 @@ pub enum Contact {
 }
 
 impl Contact {
-    /// Returns what `peer` is to `account`.
+    /// Returns the relation of `peer` to `account`.
     #[must_use]
     pub fn of(relations: Relations, account: &AccountId, peer: &AccountId) -> Self {
         let side = Side::of(account, peer);

@@ -1,9 +1,9 @@
-//! The protocols of the node as pure state machines: placement, homes, sessions, presence.
+//! The node's protocols as pure state machines: placement, homes, sessions and presence.
 //!
-//! Nothing here reads a clock, a socket or a random number. Two kinds of code live in this crate:
+//! Nothing here reads a clock, a socket or a random number. The crate has two kinds of code:
 //!
-//! * **Functions over values**: [`placement`], [`view`], [`map`], [`conversation`].
-//! * **State machines**: `home`, `submit`, `delivery`, `session`, `presence`, `stream`, `drain`, `repartition`,
+//! - **Functions over values**: [`placement`], [`view`], [`map`], [`conversation`].
+//! - **State machines**: `home`, `submit`, `delivery`, `session`, `presence`, `stream`, `drain`, `repartition`,
 //!   `control`. [`engine`] connects those of the message path.
 //!
 //! # The pattern of the state machines
@@ -14,14 +14,15 @@
 //! fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>)
 //! ```
 //!
-//! The shell calls it with the present [`time::Moment`], and afterwards carries out the effects **in their order**.
-//! The result of an effect comes back as another event, never as a return value. An effect that was lost (a peer
-//! died, a query failed) is reported as a failure event; no machine waits for an answer without a deadline.
-//! A machine with timers also has `fn deadline(&self) -> Option<Moment>`: the shell calls `handle` with the
-//! machine's `Timer` event at or after that moment. Being late is harmless, being early does nothing.
-//! Where a machine needs a random number (a tenure, a jitter) the event carries it.
+//! The *shell* (the code that does the I/O) calls it with the current [`time::Moment`], and then carries out the
+//! effects **in order**. The result of an effect comes back as another event, never as a return value. A lost effect (a
+//! peer died, a query failed) is reported as a failure event, and no machine waits for a response without a deadline.
 //!
-//! The same machines run in the node and, with virtual time, in `tim-simulator`.
+//! A machine with timers also has `fn deadline(&self) -> Option<Moment>`. The shell passes the machine's `Timer` event
+//! at or after that moment. A late timer is harmless, and an early one does nothing. If a machine needs a random number
+//! (a tenure, a jitter), the event carries it.
+//!
+//! The same machines run in the node and, on virtual time, in `tim-simulator`.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -24,7 +24,7 @@ pub const PERIOD_DAYS: u32 = 30;
 /// Seconds per day.
 pub const DAY_SECONDS: u64 = 86_400;
 
-/// A deleted mailbox is remembered until every token for it has expired.
+/// A deleted mailbox's tombstone is kept until every token for it has expired.
 const TOMBSTONE_DAYS: u32 = 2 * PERIOD_DAYS + 1;
 /// The bits of a sequence number below its Unix seconds.
 const COUNTER_BITS: u32 = 24;
@@ -46,9 +46,8 @@ impl fmt::Debug for MailboxId {
 /// A stored entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its place.
+    /// Its position.
     pub stamp: Stamp,
-    /// What was put.
     pub data: Bytes,
 }
 
@@ -112,14 +111,13 @@ pub struct Context {
     /// When this process started, in Unix seconds. New entries are numbered from here, so that a database that was restored from
     /// a backup does not repeat numbers that readers have passed.
     pub started_seconds: u64,
-    /// The limits.
     pub limits: Limits,
 }
 
 /// A change to a mailbox. The caller has checked signatures and tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
-    /// Creates it, unless it exists.
+    /// Creates the mailbox, unless it exists.
     Create {
         /// The write key.
         key: Key,
@@ -132,14 +130,13 @@ pub enum Operation {
         key: Option<Key>,
         /// The key that replaces an invitation's.
         new_key: Option<Key>,
-        /// The entry.
         data: Bytes,
     },
     /// Deletes the entries up to a position.
     Trim(Position),
-    /// Deletes it.
+    /// Deletes the mailbox.
     Delete,
-    /// Records that it was read today.
+    /// Records that the mailbox was read today.
     Touch,
     /// Applies the limits on age.
     Expire,
@@ -152,21 +149,21 @@ pub enum Operation {
 pub enum Refusal {
     /// There is no such mailbox.
     NotFound,
-    /// It was deleted, or has expired.
+    /// The mailbox was deleted or has expired.
     Deleted,
     /// The key is not a write key.
     Denied,
-    /// It has reached a limit on its size.
+    /// The mailbox has reached a size limit.
     Full,
     /// Another key has replaced the invitation's.
     InvitationUsed,
     /// The invitation's last day has passed.
     InvitationExpired,
-    /// Its row cannot be decrypted.
+    /// The mailbox's row cannot be decrypted.
     Damaged,
 }
 
-/// What the store must do besides writing the state.
+/// The writes that the store must make besides the state.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The entries to insert.

@@ -21,13 +21,13 @@ pub struct Range {
     pub from: Slot,
     /// The database that holds it.
     pub database: DatabaseName,
-    /// The number of the range's own last change.
+    /// The range's version, which rises with each change to it.
     pub epoch: Epoch,
     /// How homes are chosen in it.
     pub homes: HomePlacement,
 }
 
-/// Why a list of ranges is no partition map. Nothing changed; the same list fails again.
+/// Why a list of ranges is not a valid partition map.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadMap {
     /// No range begins at slot 0.
@@ -36,15 +36,15 @@ pub enum BadMap {
     /// Two ranges begin at one slot.
     #[error("two ranges begin at slot {0}")]
     Twice(Slot),
-    /// A range begins behind the last slot.
+    /// A range begins after the last slot.
     #[error("slot {0} is out of range; the last slot is {last}", last = SLOT_COUNT - 1)]
     Beyond(Slot),
-    /// A split at a slot where a range begins already.
+    /// A range already begins at the slot of a split.
     #[error("a range already starts at slot {0}")]
     NothingToSplit(Slot),
 }
 
-/// All ranges, without gap, in order. Never empty, whoever sent it.
+/// All ranges, in order and without gaps. It is never empty, because deserialisation validates it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "WrittenMap")]
 pub struct PartitionMap {
@@ -52,7 +52,7 @@ pub struct PartitionMap {
     version: u64,
 }
 
-/// A map as it is written down, before anybody has looked at it.
+/// A serialised map before validation.
 #[derive(Deserialize)]
 struct WrittenMap {
     ranges: Vec<Range>,
@@ -68,10 +68,10 @@ impl TryFrom<WrittenMap> for PartitionMap {
 }
 
 impl PartitionMap {
-    /// Builds a map out of ranges in any order.
+    /// Builds a map from ranges in any order.
     ///
     /// # Errors
-    /// [`BadMap`] unless exactly one range begins at 0, none twice, none behind the end.
+    /// [`BadMap`] if no range begins at slot 0, two begin at the same slot, or one begins after the last slot.
     pub fn new(mut ranges: Vec<Range>, version: u64) -> Result<Self, BadMap> {
         ranges.sort_by_key(|range| range.from);
         if ranges.first().is_none_or(|range| range.from != Slot(0)) {
@@ -88,10 +88,10 @@ impl PartitionMap {
         Ok(Self { ranges, version })
     }
 
-    /// The equal division of all slots over databases, in their order; every range at epoch 1.
+    /// Divides all slots equally among the databases, in their order. Every range is at epoch 1.
     ///
     /// # Errors
-    /// [`BadMap`] when there is no database, or more of them than slots.
+    /// [`BadMap`] if there is no database, or there are more databases than slots.
     pub fn even(databases: &[(DatabaseName, HomePlacement)]) -> Result<Self, BadMap> {
         let count = databases.len().max(1) as u64;
         let ranges = databases
@@ -107,31 +107,31 @@ impl PartitionMap {
         Self::new(ranges, 1)
     }
 
-    /// Grows with every change; of two maps the one with the higher version is newer.
+    /// Returns the version, which increases with every change.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// The ranges in order.
+    /// Returns the ranges in order.
     #[must_use]
     pub fn ranges(&self) -> &[Range] {
         &self.ranges
     }
 
-    /// The range of a slot.
+    /// Returns the range that contains a slot.
     #[must_use]
     pub fn range_of(&self, slot: Slot) -> &Range {
         &self.ranges[self.place_of(slot)]
     }
 
-    /// The range of an id (account id or conversation id bytes).
+    /// Returns the range that contains an account ID or conversation ID.
     #[must_use]
     pub fn range_of_id(&self, id: &[u8]) -> &Range {
         self.range_of(placement::slot(id))
     }
 
-    /// First slot behind the range of a slot.
+    /// Returns the first slot after the range that contains `slot`.
     #[must_use]
     pub fn end_of(&self, slot: Slot) -> Slot {
         self.ranges
@@ -139,14 +139,14 @@ impl PartitionMap {
             .map_or(Slot(SLOT_COUNT), |next| next.from)
     }
 
-    /// The ranges that a database holds.
+    /// Returns the ranges that a database holds.
     pub fn ranges_of<'a>(&'a self, database: &'a DatabaseName) -> impl Iterator<Item = &'a Range> {
         self.ranges
             .iter()
             .filter(move |range| range.database == *database)
     }
 
-    /// The distinct databases, in the order of their first range.
+    /// Returns the distinct databases, in the order of their first range.
     #[must_use]
     pub fn databases(&self) -> Vec<&DatabaseName> {
         let mut found: Vec<&DatabaseName> = Vec::new();
@@ -158,12 +158,13 @@ impl PartitionMap {
         found
     }
 
-    /// The map after the range of `at` was split there and the upper part moved to `database`.
+    /// Returns the map after splitting a range at `at` and moving the upper part to `database`.
     ///
-    /// The moved range gets `epoch`; the lower part keeps its own, so that a split fences only what moves.
+    /// The moved range gets `epoch`. The lower part keeps its own, so that a split fences only the slots that move.
     ///
     /// # Errors
-    /// [`BadMap::NothingToSplit`] when a range begins at `at` already, [`BadMap::Beyond`] behind the end.
+    /// [`BadMap::NothingToSplit`] if a range already begins at `at`, and [`BadMap::Beyond`] if `at` is after the last
+    /// slot.
     pub fn split(
         &self,
         at: Slot,
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_map_is_read_as_it_was_written_and_a_bad_one_not_at_all() {
+    fn map_round_trips_and_an_invalid_one_is_rejected() {
         let text = serde_json::to_string(&two()).unwrap();
         assert_eq!(serde_json::from_str::<PartitionMap>(&text).unwrap(), two());
         for bad in [

@@ -3,37 +3,38 @@
 /// Which bugs are planted. The default is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mutations {
-    /// A home that meets a conflict reloads and runs the batch again by itself, behind what is queued.
+    /// After a conflict, a home reloads and retries the batch itself, behind the queued submissions.
     #[cfg(debug_assertions)]
     pub retry_in_home: bool,
-    /// Look-ups go to the replica that only follows, and its "nobody" is believed.
+    /// Lookups go to the follower replica, and its offline result is trusted.
     #[cfg(debug_assertions)]
     pub ask_other_replica: bool,
-    /// "Nobody" is remembered by the home for a while.
+    /// The home caches offline results for a while.
     #[cfg(debug_assertions)]
     pub cache_nobody: bool,
     /// A delivery to cached sessions is not followed by a lookup.
     #[cfg(debug_assertions)]
     pub trust_locations: bool,
-    /// A session without a position begins right before the message that came, not at the cursor.
+    /// A session without a position starts just before the message that arrived, instead of at the cursor.
     #[cfg(debug_assertions)]
     pub ignore_cursor: bool,
     /// Live messages overtake the backlog of their conversation.
     #[cfg(debug_assertions)]
     pub live_before_backlog: bool,
-    /// A subscriber's node passes on every frame, whether it has heard its number or not.
+    /// A subscriber's node forwards every frame, even if it has already seen its number.
     #[cfg(debug_assertions)]
     pub hear_any_number: bool,
-    /// A pusher's node keeps to a relay that does not answer.
+    /// A publisher's node keeps using an unresponsive relay.
     #[cfg(debug_assertions)]
     pub keep_to_relay: bool,
-    /// A home goes on delivering to whoever was in a room when it began.
+    /// A home keeps delivering to the members that a room had when its tenure began.
     #[cfg(debug_assertions)]
     pub keep_members: bool,
-    /// A session that has not handed a stored submission of its own on does not remember that its client waits for it.
+    /// A session forgets that its client is waiting for the echo of a stored submission that has not been delivered
+    /// yet.
     #[cfg(debug_assertions)]
     pub forget_echoes: bool,
-    /// Any frame of a client counts as the confirmation of what the account wrote on its other devices.
+    /// Any frame from a client acknowledges the messages that the account sent from its other devices.
     #[cfg(debug_assertions)]
     pub believe_any_frame: bool,
     /// A shipper counts foreign events as present at the peer without asking.

@@ -1,6 +1,6 @@
-//! Who holds what: the hash of an id, its slot and presence shard, and rendezvous hashing over the nodes.
+//! Placement: the hash of an ID, its slot and presence shard, and rendezvous hashing over the nodes.
 //!
-//! All of this is a contract between nodes, versions and databases; the golden vectors in the tests pin it.
+//! All of this is a contract between nodes, versions and databases. The golden vectors in the tests pin it.
 
 use sha2::{Digest, Sha256};
 use smallvec::SmallVec;
@@ -18,55 +18,55 @@ pub const SHARD_COUNT: u16 = 1 << 12;
 /// How many nodes hold a presence shard.
 pub const SHARD_REPLICAS: usize = 2;
 
-/// The stable hash of an id: XXH3-64 with seed 0 over its bytes.
+/// Returns the stable hash of an ID: XXH3-64 with seed 0 over its bytes.
 #[must_use]
 pub fn hash(id: &[u8]) -> u64 {
     xxh3_64(id)
 }
 
-/// The slot of an id: bits 63…44 of its hash.
+/// Returns the slot of an ID: bits 63…44 of its hash.
 #[must_use]
 pub fn slot(id: &[u8]) -> Slot {
     Slot((hash(id) >> 44) as u32)
 }
 
-/// Where an account is in presence: the hash of its id. Two accounts may have the same, which is rare.
+/// An account's key in the presence registry: the hash of its ID. Collisions are rare but possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccountPlace(u64);
 
 impl AccountPlace {
-    /// Its shard: bits 43…32 of its hash.
+    /// Returns the shard: bits 43…32 of the hash.
     #[must_use]
     pub fn shard(self) -> ShardId {
         ShardId(((self.0 >> 32) & u64::from(SHARD_COUNT - 1)) as u16)
     }
 
-    /// Which of the shard's two owners is written and asked for it: bit 0 of its hash.
+    /// Returns which of the shard's two owners is the account's primary: bit 0 of the hash.
     #[must_use]
     pub fn writer(self) -> usize {
         (self.0 & 1) as usize
     }
 }
 
-/// Where an account is in presence.
+/// Returns an account's key in the presence registry.
 #[must_use]
 pub fn of_account(account: &AccountId) -> AccountPlace {
     AccountPlace(hash(account.as_bytes()))
 }
 
-/// The presence shard of an account.
+/// Returns the presence shard of an account.
 #[must_use]
 pub fn shard(account: &AccountId) -> ShardId {
     of_account(account).shard()
 }
 
-/// Which of a shard's two owners is written and asked for an account.
+/// Returns which of a shard's two owners is an account's primary.
 #[must_use]
 pub fn writer(account: &AccountId) -> usize {
     of_account(account).writer()
 }
 
-/// The rendezvous score of a node for a key: XXH3-64(key ‖ 0 ‖ node name).
+/// Returns the rendezvous score of a node for a key: XXH3-64(key ‖ 0 ‖ node name).
 #[must_use]
 pub fn score(key: &[u8], node: &NodeName) -> u64 {
     let mut hasher = Xxh3::new();
@@ -76,20 +76,20 @@ pub fn score(key: &[u8], node: &NodeName) -> u64 {
     hasher.digest()
 }
 
-/// The node with the highest score; `None` only for an empty view.
+/// Returns the node with the highest score; `None` only for an empty view.
 #[must_use]
 pub fn best<'a>(key: &[u8], view: &'a View) -> Option<&'a NodeInfo> {
     highest(key, view.nodes().iter())
 }
 
-/// The two nodes of a presence shard, best first: the two best scores, and in different zones where there are
-/// several. Fewer when the view is smaller.
+/// Returns the two owners of a presence shard: the node with the best score, and then the best other node, in another
+/// zone if possible. A smaller view gives fewer.
 #[must_use]
 pub fn shard_owners(shard: ShardId, view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
     two_best(&shard.to_bytes(), view)
 }
 
-/// The relay of a virtual room and its backup, chosen as the owners of a presence shard are.
+/// Returns the relay of a virtual room and its backup, chosen like the owners of a presence shard.
 #[must_use]
 pub fn virtual_room_owners(room: &VirtualRoomId, view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
     two_best(room.as_bytes(), view)
@@ -109,22 +109,22 @@ fn two_best(key: &[u8], view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
     owners
 }
 
-/// The two owners of an account's presence shard, by what they are for this account.
+/// The two owners of an account's presence shard, by their role for that account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountOwners<'a> {
-    /// Is written and asked; `None` only for an empty view.
+    /// Receives the account's writes and lookups; `None` only for an empty view.
     pub primary: Option<&'a NodeName>,
-    /// Follows and stands in; `None` when the view has one node.
+    /// Replicates the primary and takes over from it; `None` if the view has one node.
     pub follower: Option<&'a NodeName>,
 }
 
-/// The owners of an account's presence shard; read from the view's table, so cheap.
+/// Returns the owners of an account's presence shard. This is a cheap read of the view's table.
 #[must_use]
 pub fn shard_owners_of<'a>(account: &AccountId, view: &'a View) -> AccountOwners<'a> {
     owners_at(of_account(account), view)
 }
 
-/// The same for an account of which only the place matters.
+/// Like [`shard_owners_of`], for an account that is already hashed.
 #[must_use]
 pub fn owners_at(place: AccountPlace, view: &View) -> AccountOwners<'_> {
     match view.owners(place.shard()) {
@@ -139,20 +139,20 @@ pub fn owners_at(place: AccountPlace, view: &View) -> AccountOwners<'_> {
     }
 }
 
-/// The conversation of two accounts: the first 16 bytes of SHA-256 of "d" ‖ 0 ‖ smaller id ‖ 0 ‖ larger id.
+/// Returns the conversation of two accounts: the first 16 bytes of SHA-256 of "d" ‖ 0 ‖ smaller ID ‖ 0 ‖ larger ID.
 #[must_use]
 pub fn direct_conversation(one: &AccountId, other: &AccountId) -> ConversationId {
     let (smaller, larger) = if one <= other { (one, other) } else { (other, one) };
     digest(&[b"d", smaller.as_bytes(), larger.as_bytes()])
 }
 
-/// The conversation of a room: the first 16 bytes of SHA-256 of "r" ‖ 0 ‖ room id.
+/// Returns the conversation of a room: the first 16 bytes of SHA-256 of "r" ‖ 0 ‖ room ID.
 #[must_use]
 pub fn room_conversation(room: &RoomId) -> ConversationId {
     digest(&[b"r", room.as_bytes()])
 }
 
-/// The conversation of an account with the system: the first 16 bytes of SHA-256 of "s" ‖ 0 ‖ account id.
+/// Returns an account's system conversation: the first 16 bytes of SHA-256 of "s" ‖ 0 ‖ account ID.
 #[must_use]
 pub fn system_conversation(account: &AccountId) -> ConversationId {
     digest(&[b"s", account.as_bytes()])
@@ -173,7 +173,7 @@ fn digest(parts: &[&[u8]]) -> ConversationId {
     ConversationId(half)
 }
 
-/// Ties go to the smaller name, so that every node decides alike.
+/// Returns the node with the highest score. Ties go to the smaller name, so that all nodes agree.
 pub(crate) fn highest<'a>(key: &[u8], nodes: impl Iterator<Item = &'a NodeInfo>) -> Option<&'a NodeInfo> {
     nodes
         .map(|node| (score(key, &node.name), node))

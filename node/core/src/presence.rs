@@ -1,9 +1,9 @@
-//! Presence: which sessions an account has, and on which nodes.
+//! Presence: the sessions of each account, and their nodes.
 //!
-//! 4,096 shards, each held in memory by two owners. Both are primaries, each for the accounts whose hash names it
-//! ([`crate::placement::writer`]): it is written and asked for them, the other follows and stands in. [`Owner`] is
-//! a node's part as owner of shards, [`Registrar`] its part as the node of sessions. An owner can keep its sessions in an
-//! external store instead; see [`StoreEvent`].
+//! The registry has 4,096 shards, each held in memory by two owners. Each owner is the *primary* for half of the
+//! shard's accounts ([`crate::placement::writer`]) and receives their writes and lookups. For the other half it is the
+//! *follower*, which replicates the primary and takes over from it. [`Owner`] holds a node's shards, and [`Registrar`]
+//! registers the node's own sessions. An owner can keep its sessions in an external store instead; see [`StoreEvent`].
 
 mod devices;
 mod external;
@@ -28,18 +28,18 @@ pub use owner::Owner;
 pub use registrar::Registrar;
 pub use shard::Shard;
 
-/// One session of an account, as the registry knows it.
+/// The registry's record of one session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionEntry {
-    /// Which session.
     pub session: SessionId,
-    /// The node that has its socket.
+    /// The node that holds its connection.
     pub node: NodeName,
     /// Class of the device.
     pub class: DeviceClass,
-    /// Of two entries of one session the higher generation counts.
+    /// Of two entries for one session, the higher generation wins.
     pub generation: Generation,
-    /// When it logged in: Unix milliseconds, always later than the account's sessions that its node knew of.
+    /// The login time in Unix milliseconds. It is always later than those of the account's sessions that its node knew
+    /// of.
     pub logged_in_ms: u64,
     /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session` an alias.
     pub foreign: Option<Box<ForeignSession>>,
@@ -75,179 +75,135 @@ pub struct ForeignSession {
 /// A session to be registered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// Whose session.
     pub account: AccountId,
-    /// The entry.
     pub entry: SessionEntry,
 }
 
-/// An account that has no session any more.
+/// An account that has lost its last session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Departure {
-    /// Which account.
     pub account: AccountId,
-    /// Its last sessions, as the registry knew them. One that was given up, since its node was not heard of, may live on.
+    /// Its last sessions in the registry. One that expired because its node was silent may still be open.
     pub sessions: Vec<SessionEntry>,
 }
 
-/// What an owner says about an account.
+/// The result of looking up an account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lookup {
-    /// These, and no others.
+    /// The complete list of its sessions.
     Found(Vec<SessionEntry>),
-    /// Certainly no session.
+    /// The account is certainly offline.
     Nobody,
-    /// The one asked cannot be certain: it stands in, does not hold the shard, or is not complete. Ask again.
+    /// The node is not the account's primary, or its shard is incomplete. Retry.
     Unknown {
-        /// What it happens to know.
+        /// The sessions that the node knows of.
         seen: Vec<SessionEntry>,
     },
 }
 
-/// Writes that one owner passes on to the other owner of their shards.
+/// Writes that one owner replicates to the other owner of their shards.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {
     /// Sessions registered or registered again.
     pub upserts: Vec<Registration>,
     /// Sessions that ended.
     pub removals: Vec<Registration>,
-    /// Sessions whose node said they live.
+    /// Sessions that a heartbeat renewed.
     pub renewals: Vec<SessionId>,
-    /// Departures that an owner noticed before the shard was another's.
+    /// Departures that are handed to the account's current owner.
     pub departures: Vec<Departure>,
-    /// Departures of which whoever is to know has been told.
+    /// Departures that have been announced.
     pub told: Vec<Departure>,
 }
 
-/// A shard as one owner has it, for the other one that has just become owner.
+/// One owner's copy of a shard, for a node that has just become its other owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The shard.
     pub shard: ShardId,
-    /// Whether the sender was certain about the accounts whose primary the asker is now.
+    /// Whether the sender's copy was complete for the accounts whose primary the requester has become.
     pub complete: bool,
     /// Its entries, each with the milliseconds since it was renewed.
     pub entries: Vec<(Registration, u64)>,
-    /// Departures that nobody has been told of yet, each with the milliseconds since it was noticed.
+    /// Unannounced departures, each with the milliseconds since it was noticed.
     pub departures: Vec<(Departure, u64)>,
 }
 
-/// What happens to a node as owner of shards.
+/// An input of [`Owner`].
 #[derive(Debug, Clone)]
 pub enum OwnerEvent {
     /// A node registers sessions.
     Register {
-        /// Which node.
         from: NodeName,
-        /// Its question's number.
         request: u64,
-        /// What.
         registrations: Vec<Registration>,
     },
-    /// A node's session ended.
-    Unregister {
-        /// What.
-        registrations: Vec<Registration>,
-    },
-    /// A node says that these sessions live; all those of it whose primary this node is, by its view.
+    /// Sessions have ended.
+    Unregister { registrations: Vec<Registration> },
+    /// A node renews its sessions whose primary, in its view, is this node.
     Heartbeat {
-        /// Which node.
         from: NodeName,
-        /// Its question's number.
         request: u64,
-        /// By which view.
+        /// The sender's view.
         view: ViewHash,
-        /// Whether this is the last part of its whole list for this view.
+        /// Whether this is the last part of the sender's list for this view.
         whole: bool,
-        /// The sessions.
         sessions: Vec<SessionId>,
     },
     /// The other owner's writes.
-    Replicate {
-        /// Which node.
-        from: NodeName,
-        /// The writes.
-        changes: Replication,
-    },
-    /// The other owner has become one and asks for the shards.
-    SnapshotAsked {
-        /// Which node.
-        from: NodeName,
-        /// Which shards.
-        shards: Vec<ShardId>,
-    },
-    /// The other owner's shards.
+    Replicate { from: NodeName, changes: Replication },
+    /// A new owner requests a snapshot of shards.
+    SnapshotAsked { from: NodeName, shards: Vec<ShardId> },
+    /// The other owner's snapshot of shards.
     SnapshotArrived {
-        /// Which node.
         from: NodeName,
-        /// The shards.
         snapshots: Vec<Snapshot>,
     },
-    /// Whoever is to know that these accounts have gone ([`OwnerEffect::Gone`]) has been told.
+    /// The departures of these accounts ([`OwnerEffect::Gone`]) have been announced.
     Told(Vec<AccountId>),
     /// The external store responded or changed.
     Store(StoreEvent),
-    /// Another set of nodes serves.
+    /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
-    /// The node found itself late or declared dead: everything is forgotten but who has gone.
+    /// The node stalled or was marked as failed: it drops everything except departures.
     GiveUp,
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for an owner. All of it may be lost: heartbeats repair, and [`Self::Gone`] is repeated.
+/// An action that the shell performs for [`Owner`]. Any of them may be lost: heartbeats repair the registry, and
+/// [`Self::Gone`] is repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OwnerEffect {
-    /// Answer a registration.
+    /// Respond to a registration.
     Registered {
-        /// To whom.
         to: NodeName,
-        /// Which question.
         request: u64,
-        /// Sessions for which this node is not the primary by its view; to be registered again elsewhere or later.
+        /// Sessions that this node's view does not let it accept. They must be registered again, elsewhere or later.
         refused: Vec<SessionId>,
     },
-    /// Answer a heartbeat.
+    /// Respond to a heartbeat.
     HeartbeatAnswer {
-        /// To whom.
         to: NodeName,
-        /// Which question.
         request: u64,
-        /// Sessions that are not here: register them anew.
+        /// Sessions that are not in the registry and must be registered again.
         missing: Vec<SessionId>,
     },
-    /// Pass writes on to the other owner.
-    Replicate {
-        /// To whom.
-        to: NodeName,
-        /// The writes.
-        changes: Replication,
-    },
-    /// Ask the other owner for shards.
-    AskSnapshot {
-        /// Whom.
-        to: NodeName,
-        /// Which shards.
-        shards: Vec<ShardId>,
-    },
-    /// Give the other owner shards.
-    SendSnapshot {
-        /// To whom.
-        to: NodeName,
-        /// The shards.
-        snapshots: Vec<Snapshot>,
-    },
-    /// End sessions: newer ones of their accounts have taken their places.
+    /// Replicate writes to the other owner.
+    Replicate { to: NodeName, changes: Replication },
+    /// Request a snapshot of shards from the other owner.
+    AskSnapshot { to: NodeName, shards: Vec<ShardId> },
+    /// Send a snapshot of shards to the other owner.
+    SendSnapshot { to: NodeName, snapshots: Vec<Snapshot> },
+    /// Evict sessions that newer ones have pushed over their account's device limits.
     Yield {
         /// The node of the sessions.
         to: NodeName,
-        /// The sessions.
         sessions: Vec<SessionId>,
     },
-    /// These accounts have had no session for [`Config::absence_ms`]: tell whoever is to know, then say
-    /// [`OwnerEvent::Told`]. Comes again until that is said.
+    /// Announce that these accounts have had no session for [`Config::absence_ms`], and then respond with
+    /// [`OwnerEvent::Told`]. The effect repeats until that response.
     Gone(Vec<Departure>),
-    /// Sessions of accounts that were told to be gone, and are there: tell that.
+    /// Announce that accounts which were announced as offline have these sessions after all.
     Back(Vec<Registration>),
     /// Respond to a lookup that the external store has served.
     LookupAnswer {
@@ -262,7 +218,7 @@ pub enum OwnerEffect {
     Store(StoreRequest),
 }
 
-/// What happens to a node as the node of sessions.
+/// An input of [`Registrar`].
 #[derive(Debug, Clone)]
 pub enum RegistrarEvent {
     /// A session logged in.
@@ -276,95 +232,84 @@ pub enum RegistrarEvent {
         /// Ended sessions, which are removed first.
         closed: Vec<SessionId>,
     },
-    /// An owner took registrations, except the refused ones.
+    /// An owner accepted the registrations, except the refused ones.
     Registered {
-        /// Which question.
         request: u64,
-        /// To be registered again.
+        /// Sessions to register again.
         refused: Vec<SessionId>,
     },
-    /// An owner answered a heartbeat.
+    /// An owner responded to a heartbeat.
     HeartbeatAnswered {
-        /// Which question.
         request: u64,
-        /// To be registered anew.
+        /// Sessions to register again.
         missing: Vec<SessionId>,
     },
-    /// An owner could not be reached with a question.
-    Failed {
-        /// Which question.
-        request: u64,
-    },
-    /// Another set of nodes serves.
+    /// A request did not reach its owner.
+    Failed { request: u64 },
+    /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for a registrar.
+/// An action that the shell performs for [`Registrar`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegistrarEffect {
     /// Register sessions with their primary.
     Register {
-        /// Which owner.
         to: NodeName,
-        /// Answer with this.
+        /// The ID to use in the response.
         request: u64,
-        /// What.
         registrations: Vec<Registration>,
     },
-    /// A session ended; tell both owners, losing it is allowed.
+    /// Report ended sessions. Both owners get this, and it may be lost.
     Unregister {
-        /// Which owner.
         to: NodeName,
-        /// What.
         registrations: Vec<Registration>,
     },
-    /// These sessions live.
+    /// Renew sessions.
     Heartbeat {
-        /// Which owner.
         to: NodeName,
-        /// Answer with this.
+        /// The ID to use in the response.
         request: u64,
-        /// By which view.
+        /// This node's view.
         view: ViewHash,
         /// Whether this is the last part of the whole list.
         whole: bool,
-        /// The sessions.
         sessions: Vec<SessionId>,
     },
-    /// The session is registered (again): it looks for undelivered messages now, not before.
+    /// The session is registered, possibly again. Only from here on may it search for undelivered messages.
     Registered(SessionId),
 }
 
-/// Times and limits of presence.
+/// Intervals and limits of presence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// A node says this often that its sessions live, in milliseconds.
+    /// The interval at which a node renews its sessions, in milliseconds.
     pub heartbeat_ms: u64,
-    /// An entry not renewed for so many heartbeats is gone.
+    /// An entry expires after this many missed heartbeats.
     pub missed_heartbeats: u64,
-    /// Most sessions in one message.
+    /// The maximum number of sessions in one message.
     pub max_batch: usize,
-    /// Sessions registered anew after a change of view, per 100 ms.
+    /// The number of sessions that are registered again per 100 ms after a view change.
     pub reregister_per_100ms: usize,
-    /// How long an owner may take to answer, in milliseconds.
+    /// The timeout of a request to an owner, in milliseconds.
     pub answer_timeout_ms: u64,
-    /// Wait before a refused or failed registration is tried again, in milliseconds.
+    /// The delay before retrying a refused or failed registration, in milliseconds.
     pub retry_ms: u64,
-    /// Who comes back so soon has not been away, in milliseconds: nobody is told of a reconnect.
+    /// The grace period before a departure is announced, in milliseconds. A faster reconnect causes no presence event.
     pub absence_ms: u64,
-    /// Wait before it is asked again to tell of a departure, in milliseconds.
+    /// The delay before an unconfirmed announcement of a departure is repeated, in milliseconds.
     pub tell_again_ms: u64,
-    /// How long a departure is remembered once it was told, in milliseconds: a node that was taken for dead may come back
-    /// with its sessions, whose accounts are then said to be there.
+    /// How long an announced departure is kept, in milliseconds. A node that was marked as failed may return with its
+    /// sessions, whose accounts are then announced as online.
     pub told_kept_ms: u64,
-    /// Most sessions of an account; `None` is no limit.
+    /// The limits on an account's sessions; `None` for no limit.
     pub devices: Option<DeviceLimits>,
 }
 
 impl Config {
-    /// How long an entry lives without being renewed, in milliseconds.
+    /// Returns how long an entry lives without being renewed, in milliseconds.
     #[must_use]
     pub fn expiry_ms(&self) -> u64 {
         self.heartbeat_ms * self.missed_heartbeats

@@ -54,9 +54,7 @@ impl Provider {
 /// An entry in this data centre's log of a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageRef {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The entry.
     pub seq: Seq,
 }
 
@@ -65,7 +63,7 @@ pub struct MessageRef {
 pub enum Audience {
     /// The recipient of a direct message.
     Account(AccountId),
-    /// The members of a room that had this many.
+    /// The members of a room, with their number at the commit.
     Room(u32),
 }
 
@@ -93,7 +91,6 @@ impl Audience {
 /// The oldest unchecked message of one sender in one conversation. It is stored with postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// The message.
     pub message: MessageRef,
     /// When it was stored, at the latest.
     pub stored_ms: i64,
@@ -116,7 +113,7 @@ pub struct Registration {
     woken_ms: i64,
     /// The message behind the pending or latest wake. A device that has confirmed it has caught up.
     pub reason: Option<MessageRef>,
-    /// The wake that waits.
+    /// The wake that is scheduled.
     pub pending: Option<Pending>,
 }
 
@@ -149,7 +146,6 @@ pub struct Pending {
 /// A message that a device has not confirmed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Missed {
-    /// The message.
     pub message: MessageRef,
     /// See [`Notice::stored_ms`].
     pub stored_ms: i64,
@@ -185,7 +181,6 @@ pub enum Change {
         sent: Registration,
         /// When the attempt began.
         began_ms: i64,
-        /// How it ended.
         outcome: Outcome,
     },
 }

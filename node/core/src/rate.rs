@@ -1,35 +1,35 @@
-//! Rates: how often something may happen, and a meter that remembers nothing but one moment.
+//! Rate limits.
 //!
-//! A token bucket in the form of the generic cell rate algorithm: instead of tokens the meter keeps the moment at which
-//! it will be full again, so that one number is enough for an idle session.
+//! This is a token bucket in the form of the generic cell rate algorithm: instead of tokens, the meter keeps the moment
+//! at which it will be full again, so an idle session needs only one number.
 
 use crate::time::Moment;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// So many at once, and one more after every interval.
+/// A rate limit: a burst size, and the interval at which one token is refilled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
     interval_us: u64,
     burst: u64,
 }
 
-/// Too fast: after this time one more may pass, in milliseconds.
+/// The rate limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("rate limit exceeded; retry in {wait_ms} ms")]
 pub struct TooFast {
-    /// The wait.
+    /// Retry after this many milliseconds.
     pub wait_ms: u64,
 }
 
 impl Rate {
-    /// So many per second, as many of them at once; `None` for zero, which is no limit.
+    /// Returns a limit of `count` per second with a burst of `count`, or `None` (unlimited) for 0.
     #[must_use]
     pub fn per_second(count: u32) -> Option<Self> {
         Self::of(count, SECOND_US)
     }
 
-    /// So many per minute, as many of them at once; `None` for zero, which is no limit.
+    /// Returns a limit of `count` per minute with a burst of `count`, or `None` (unlimited) for 0.
     #[must_use]
     pub fn per_minute(count: u32) -> Option<Self> {
         Self::of(count, 60 * SECOND_US)
@@ -42,17 +42,17 @@ impl Rate {
     }
 }
 
-/// How much of a rate is used up.
+/// The state of one token bucket.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Meter {
     full_at_us: u64,
 }
 
 impl Meter {
-    /// Lets one pass, or says how long to wait; who is refused uses nothing up.
+    /// Takes one token. A refused call consumes nothing.
     ///
     /// # Errors
-    /// [`TooFast`] when the rate is used up.
+    /// [`TooFast`] if the bucket is empty.
     pub fn take(&mut self, rate: &Rate, now: Moment) -> Result<(), TooFast> {
         let now_us = now.0.saturating_mul(1_000);
         let full_at_us = self.full_at_us.max(now_us);
@@ -66,10 +66,10 @@ impl Meter {
         Ok(())
     }
 
-    /// Whether one may pass, without letting it.
+    /// Checks that a token is available, without taking it.
     ///
     /// # Errors
-    /// [`TooFast`] when the rate is used up.
+    /// [`TooFast`] if the bucket is empty.
     pub fn look(&self, rate: &Rate, now: Moment) -> Result<(), TooFast> {
         Self { ..*self }.take(rate, now)
     }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_passes_and_then_the_rate() {
+    fn burst_is_allowed_and_then_the_rate_applies() {
         let rate = Rate::per_second(10).unwrap();
         let mut meter = Meter::default();
         for _ in 0..10 {
@@ -97,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_stretch_of_time_sees_more_than_burst_and_rate(
+        fn no_interval_exceeds_burst_plus_rate(
             count in 1_u32..5_000, steps in prop::collection::vec(0_u64..300, 1..400),
         ) {
             let rate = Rate::per_second(count).unwrap();
@@ -116,7 +116,7 @@ mod tests {
         }
 
         #[test]
-        fn who_waits_as_told_passes(count in 1_u32..5_000, tries in 1_usize..6_000, now in 0_u64..1_000_000) {
+        fn retry_after_the_reported_wait_succeeds(count in 1_u32..5_000, tries in 1_usize..6_000, now in 0_u64..1_000_000) {
             let rate = Rate::per_second(count).unwrap();
             let mut meter = Meter::default();
             for _ in 0..tries {

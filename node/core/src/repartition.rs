@@ -1,16 +1,16 @@
-//! Moving a range of slots to another database while people chat: the coordinator.
+//! The coordinator that moves a range of slots to another database while the cluster keeps serving.
 //!
-//! The leader of the control group runs it. It is resumable from [`Progress`], which the control group keeps:
-//! every change of it is persisted before the next step begins. Every step at a database is idempotent, carries
-//! the coordinator's term and is refused by a database that has seen a higher one.
+//! The leader of the control group runs it. It can resume from the [`Progress`] that the control group stores, because
+//! every change to that is persisted before the next step begins. Every database step is idempotent and carries the
+//! coordinator's term; a database that has seen a higher term refuses it.
 //!
-//! Prepare the target (`incoming`) → mark the source as being copied → copy with checkpoints → catch up with the
-//! change table → verify → cut over (`closing(n)` → drained → `moved`) → publish the map → clean the source.
-//! The cut-over is decided in one place, the source's fence row. When its write pause would exceed the limit the
-//! source goes back to `open`, and it is tried again later.
+//! Prepare the target (`incoming`) → mark the source as being copied → copy with checkpoints → catch up with the change
+//! table → verify → cut over (`closing(n)` → drained → `moved`) → publish the map → clean the source. The source's
+//! fence row alone decides the cutover. If the write pause would exceed its limit, the source returns to `open` and the
+//! cutover is retried later.
 //!
 //! A reversible plan keeps the source up to date after the cutover, and a rollback is a second cutover on
-//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each does to the fences.
+//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each step does to the fences.
 
 mod cutover;
 mod machine;
@@ -32,14 +32,13 @@ pub use plan::{Direction, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, 
 pub use progress::{Ending, Phase, Progress, Rollback, Statistics};
 pub use step::{Done, Step, StepError};
 
-/// What happens to a coordinator.
+/// An input of [`Coordinator`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// This node leads, in this term; go on from here.
+    /// This node has become the leader, and resumes the repartition.
     Lead {
-        /// The term.
         term: Term,
-        /// What the control group has.
+        /// The progress that the control group has stored.
         progress: Progress,
         /// The current settings.
         settings: Settings,
@@ -48,44 +47,41 @@ pub enum Event {
     },
     /// The settings in the control group changed. Repeating the current ones has no effect.
     Settings(Settings),
-    /// This node does not lead any more.
+    /// This node has lost the leadership.
     Deposed,
-    /// The control group has [`Effect::Persist`]'s progress.
+    /// The control group has stored the progress of [`Effect::Persist`].
     Persisted,
     /// The control group did not confirm an [`Effect::Persist`] or [`Effect::Publish`]; it is repeated.
     PersistFailed,
     /// The published map is in the control group.
     Published,
-    /// A step ended.
+    /// The result of [`Effect::Run`].
     StepDone {
-        /// Which.
         step: Step,
-        /// How.
         result: Result<Done, StepError>,
     },
-    /// Somebody wants it cancelled.
+    /// Cancellation has been requested.
     Cancel,
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for a coordinator.
+/// An action that the shell performs for [`Coordinator`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Write the progress to the control group, answer with [`Event::Persisted`].
+    /// Write the progress to the control group, and respond with [`Event::Persisted`].
     Persist(Progress),
-    /// Run a step, answer with [`Event::StepDone`]. After a cancellation the previous step may still be running.
+    /// Run a step, and respond with [`Event::StepDone`]. After a cancellation the previous step may still be running.
     Run {
-        /// The term it carries.
+        /// The coordinator's term.
         term: Term,
         /// The plan to run it on: the repartition's own, or its reverse.
         plan: Plan,
-        /// The step.
         step: Step,
     },
-    /// Propose `Command::publish` for this change, answer with [`Event::Published`].
+    /// Propose `Command::publish` for this change, and respond with [`Event::Published`].
     Publish(MapChange),
-    /// Stop: another coordinator is at work, or it is over.
+    /// Stop: another coordinator has taken over, or the repartition has finished.
     Stop,
 }
 
@@ -100,20 +96,20 @@ pub enum MapChange {
     Join,
 }
 
-/// Limits and waits of a repartition.
+/// Limits and intervals of a repartition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Longest write pause, in milliseconds; then the source is opened again.
+    /// The longest write pause, in milliseconds. After it, the source is reopened.
     pub max_pause_ms: u64,
-    /// Wait before the next cut-over after one that took too long, in milliseconds.
+    /// The delay before retrying an aborted cutover, in milliseconds.
     pub cutover_retry_ms: u64,
-    /// First wait after a failed step, in milliseconds; doubles.
+    /// The first backoff after a failed step, in milliseconds. It doubles with each failure.
     pub retry_min_ms: u64,
-    /// Longest wait after a failed step, in milliseconds.
+    /// The longest backoff after a failed step, in milliseconds.
     pub retry_max_ms: u64,
-    /// Rows left in the change table with which a cut-over is begun.
+    /// A cutover may begin when at most this many rows are left in the change table.
     pub cutover_backlog: u64,
-    /// Verifications that may find a difference before it fails.
+    /// The number of verification mismatches at which the repartition fails.
     pub max_mismatches: u32,
     /// Share of the time that copy, verification and cleanup may spend in steps, from 1 to 100.
     pub duty_percent: u64,

@@ -1,10 +1,12 @@
-//! Delivery to one session: what is handed on, in which order, and what its confirmations move.
+//! Delivery to one session: which entries are sent, in which order, and how acknowledgements move its cursors.
 //!
-//! Per conversation a session has a *position* (the last entry handed on), how far the client confirmed without a
-//! gap, and the durable *cursor*. Entries are handed on in order only; what is missing is fetched. A position
-//! begins at the cursor that came with the message, or, before the first search for undelivered messages has been
-//! answered, at the cursor in the database (a cursor that travelled with a message may be older than the session).
-//! Memory is bounded: beyond the window of unconfirmed entries nothing is handed on or kept; it is fetched later.
+//! For each conversation a session has a *position* (the last entry sent or skipped), the point up to which the client
+//! has acknowledged without a gap, and the durable *cursor*. Entries are sent only in order, and missing ones are
+//! fetched. The position starts at the cursor that came with a pushed message. Until the first search for undelivered
+//! messages completes, it starts at the database's cursor instead, because a pushed cursor may be older than the
+//! session.
+//!
+//! Memory is bounded: entries beyond the window of unacknowledged ones are neither sent nor kept, but fetched later.
 
 mod backlog;
 mod conversation;
@@ -23,140 +25,127 @@ use crate::time::Moment;
 pub use backlog::offline_frame_bytes;
 pub use machine::Session;
 
-/// Where a conversation stands for the session's account and class of device.
+/// The stored delivery state of a conversation, for the session's account and device class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// Which conversation.
     pub conversation: ConversationId,
-    /// Everything up to here is confirmed, durably.
+    /// All entries up to here are durably acknowledged.
     pub cursor: Seq,
     /// The newest entry.
     pub head: Seq,
-    /// What need not be told again. Only what is there before the session counts: later notices are news to every device.
+    /// The notices to skip. This applies only to those that predate the session: every device receives later ones.
     pub settled: SettledNotices,
 }
 
-/// What happens to a session.
+/// An input of [`Session`].
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The presence shard has the session (again): look for undelivered messages.
+    /// The session is in the presence registry, possibly again: search for undelivered messages.
     Registered,
     /// A home sent entries.
     Pushed {
-        /// Of which conversation.
         conversation: ConversationId,
         /// In order.
         entries: Vec<Arc<Entry>>,
-        /// The delivered cursor as of the commit, where known.
+        /// The delivery cursor as of the commit, if known.
         cursor: Option<Seq>,
     },
-    /// The session's own submission was stored: its echo.
+    /// The session's own submission was stored, and needs an echo (the acknowledgement of a send).
     Accepted {
-        /// Of which conversation.
         conversation: ConversationId,
-        /// As stored.
         entry: Arc<Entry>,
-        /// The delivered cursor as of the commit, where known.
+        /// The delivery cursor as of the commit, if known.
         cursor: Option<Seq>,
-        /// The client sent again what it had sent before; it gets an echo of its own.
+        /// Whether the client resent an earlier submission. The repeat gets its own echo.
         repeated: bool,
     },
-    /// [`Effect::FetchEntries`] was answered.
+    /// The result of [`Effect::FetchEntries`].
     Fetched {
-        /// Where the conversation stands.
+        /// The conversation's stored state.
         position: Position,
-        /// The entries after the place asked for (after the cursor, if none was), in order and without gap.
+        /// The entries after the requested `seq` (or else after the cursor), in order and without gaps.
         entries: Vec<Arc<Entry>>,
-        /// Between these two places there is nothing that the account is shown; the entries begin behind the second.
+        /// A range with no entry that is visible to the account. `entries` begin after its end.
         skip: Option<(Seq, Seq)>,
     },
-    /// [`Effect::FetchEntries`] was not answered.
+    /// [`Effect::FetchEntries`] failed.
     FetchFailed(ConversationId),
-    /// [`Effect::FetchUndelivered`] was answered.
+    /// The result of [`Effect::FetchUndelivered`].
     Undelivered {
-        /// Where all listed conversations were asked for: **every** one that could be read. Else those with `cursor < head`
-        /// (others do no harm).
+        /// If `all` was requested, **every** listed conversation that could be read. Otherwise those with `cursor <
+        /// head`; others are harmless.
         positions: Vec<Position>,
-        /// Nothing is missing. Otherwise what is there is handed on, and the rest asked for again.
+        /// Whether every conversation could be read. If not, these are delivered and the search is repeated.
         complete: bool,
     },
-    /// [`Effect::FetchUndelivered`] was not answered.
+    /// [`Effect::FetchUndelivered`] failed.
     UndeliveredFailed,
-    /// Any frame came from the client; given before what the frame says.
+    /// A frame arrived from the client. Pass this before the event for the frame's content.
     Frame,
-    /// [`Self::Frame`] on a busy node. A cursor that passes only the session's own echoes is saved with the next real confirmation,
-    /// the next search, a drain or the end of the session.
+    /// [`Self::Frame`] on a busy node. A cursor that passes only the session's own echoes is saved with the next
+    /// explicit acknowledgement, the next search, a drain or the end of the session.
     FrameUnderLoad,
-    /// The client confirmed a sync id, or its connection gave the receipt that [`Effect::SendCopy`] asks for.
+    /// The client acknowledged a sync ID, or its connection returned the receipt that [`Effect::SendCopy`] requests.
     Confirmed(u32),
-    /// What was sent under this sync id, and what came after it, still waits for the client's connection: it cannot have been
-    /// confirmed, and nothing is gained by sending it again. Given before [`Event::Timer`].
+    /// The frame with this sync ID, and all later ones, are still queued for the client's connection. They cannot have
+    /// been acknowledged, and resending them would not help. Pass this before [`Event::Timer`].
     Unwritten(u32),
     /// The result of [`crate::delivery::Ledger::lossless_since`]. Given before [`Event::Timer`], it lets the session skip a
     /// periodic search that is due.
     LosslessSince(Moment),
-    /// What was handed on tells that another entry has lost its content: it is not sent again.
+    /// A delivered entry has erased another one, which is therefore not resent.
     Erased {
-        /// Of which conversation.
         conversation: ConversationId,
-        /// The one without content.
+        /// The erased entry.
         mid: Mid,
     },
-    /// The client has closed its connection because a frame was larger than it takes. The first entry that may have been it
-    /// counts as confirmed. The last event of a session.
+    /// The client closed its connection because a frame exceeded its size limit. The first entry that may have caused
+    /// this counts as acknowledged. This is the session's last event.
     TooLarge,
-    /// The client asked for offline messages (command 11 hex, 17).
+    /// The client requested offline messages (command 17, or 0x11).
     OfflineRequested,
-    /// The view changed: look for undelivered messages after so many milliseconds (the shell paces its sessions).
-    ViewChanged {
-        /// The wait.
-        check_after_ms: u64,
-    },
-    /// [`Effect::MoveCursor`] was answered: the cursor as it is in the database now.
+    /// The view changed: search for undelivered messages after `check_after_ms`. The shell staggers its sessions.
+    ViewChanged { check_after_ms: u64 },
+    /// The result of [`Effect::MoveCursor`]: the cursor's current value in the database.
     CursorMoved {
-        /// Of which conversation.
         conversation: ConversationId,
-        /// The cursor.
         cursor: Seq,
     },
-    /// [`Effect::MoveCursor`] was not answered.
+    /// [`Effect::MoveCursor`] failed.
     CursorFailed(ConversationId),
     /// The database has lost commits of this conversation, typically in a failover to an asynchronous replica.
     CommitsLost(ConversationId),
-    /// The node drains: nothing new is handed on, confirmations are still taken.
+    /// The node is draining: send no new entries, but keep accepting acknowledgements.
     StopDelivery,
-    /// The drain was called off: everything goes on.
+    /// The drain was cancelled: resume delivery.
     ResumeDelivery,
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for a session.
+/// An I/O operation that the shell performs for [`Session`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Write one entry (command 90). With a sync id the client confirms; without, it answers what the client submitted.
+    /// Write one entry (command 90). With a sync ID, the client must acknowledge it. Without one, it is the echo of the
+    /// client's submission.
     SendEntry {
-        /// Confirmation wanted under this number.
+        /// The ID that the client acknowledges.
         sync_id: Option<u32>,
-        /// Of which conversation.
         conversation: ConversationId,
-        /// The entry.
         entry: Arc<Entry>,
     },
-    /// Write one entry that another device of the account wrote (command 90): without a sync id, as an echo. Behind it
-    /// the connection is asked for a receipt, which counts as the confirmation of this number. Where none comes the
-    /// entry is sent again like any other.
+    /// Write an entry that another device of the account sent (command 90), in the form of an echo without a sync ID.
+    /// Then request a receipt from the connection, which acknowledges `sync_id`. If no receipt comes, the entry is
+    /// resent like any other.
     SendCopy {
-        /// Receipt wanted under this number.
+        /// The ID that the receipt acknowledges.
         sync_id: u32,
-        /// Of which conversation.
         conversation: ConversationId,
-        /// The entry.
         entry: Arc<Entry>,
     },
     /// Write a batch of offline messages (command 17).
     SendOffline {
-        /// Confirmation wanted under this number.
+        /// The ID that the client acknowledges.
         sync_id: u32,
         /// The entries, oldest first.
         entries: Vec<(ConversationId, Arc<Entry>)>,
@@ -165,74 +154,71 @@ pub enum Effect {
     SendOfflineEnd,
     /// Read entries of a conversation under its fence, oldest first.
     FetchEntries {
-        /// Which conversation.
         conversation: ConversationId,
-        /// Those after this place; `None`: those after the durable cursor.
+        /// Read after this `seq`, or after the durable cursor if `None`.
         after: Option<Seq>,
-        /// At most so many that the account is shown.
+        /// The maximum number of entries that are visible to the account.
         limit: u32,
     },
-    /// Move the durable cursor, if it still is `from`.
+    /// Move the durable cursor to `to`, if it is still `from`.
     MoveCursor {
-        /// Which conversation.
         conversation: ConversationId,
-        /// As it was.
         from: Seq,
-        /// As it shall be.
         to: Seq,
     },
-    /// Read the account's list of conversations, then cursor and head of each.
+    /// Read the account's list of conversations, and then the cursor and head of each.
     FetchUndelivered {
         /// Whether all listed conversations are wanted, or only those with undelivered entries.
         all: bool,
     },
 }
 
-/// Limits and waits of a session.
+/// Limits and timeouts of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Entries handed on and not confirmed; beyond, nothing is handed on or kept. A session begins with `first_unconfirmed`
-    /// and comes to this by confirming.
+    /// The largest window of unacknowledged entries. A session starts at `first_unconfirmed` and grows to this as the
+    /// client acknowledges.
     pub max_unconfirmed: usize,
-    /// The same before the client has confirmed anything.
+    /// The initial window, before the client has acknowledged anything.
     pub first_unconfirmed: usize,
-    /// Bodies of entries handed on and not confirmed, in bytes; one entry is handed on whatever its size.
+    /// The maximum body bytes of unacknowledged entries. One entry is sent whatever its size.
     pub max_unconfirmed_bytes: usize,
-    /// Echoes handed on and not yet followed by a frame of the client; they hold no memory to speak of.
+    /// The maximum number of echoes that no frame from the client has followed yet. They use very little memory.
     pub max_unconfirmed_echoes: usize,
-    /// Echoes of stored submissions that wait for their turn; further ones are written ahead of it.
+    /// The maximum number of echoes that wait for earlier entries. Further ones are written out of order.
     pub max_owed_echoes: usize,
-    /// Entries that came ahead of a gap and are kept while it is fetched.
+    /// The maximum number of out-of-order entries that are kept while a gap is fetched.
     pub max_held: usize,
     /// Entries per fetch.
     pub fetch_limit: u32,
     /// Entries per offline batch.
     pub offline_batch: usize,
-    /// Bytes per offline batch, its frame included: it ends before the entry that would take it over. One entry goes whatever
-    /// its size. Some clients take no larger frames.
+    /// The maximum bytes of an offline batch, including its frame, because some clients reject larger frames. One entry
+    /// is sent whatever its size.
     pub offline_batch_bytes: usize,
-    /// A frame is sent again after so many milliseconds without confirmation.
+    /// A frame is resent after this many milliseconds without an acknowledgement.
     pub confirm_timeout_ms: u64,
-    /// How often a frame is sent before the session counts as not confirming.
+    /// The number of times that a frame is sent before the session gives up on it.
     pub max_sends: u32,
-    /// How long after login the client may ask for offline messages before they are pushed, in milliseconds.
+    /// How long after login the client may request offline messages before they are pushed, in milliseconds.
     pub offline_wait_ms: u64,
-    /// How long a client that has asked waits for the search at most before it is told the end, in milliseconds: clients show
-    /// nobody as online before that. What is found later is pushed.
+    /// How long a request for offline messages waits for the search, in milliseconds. Clients show no contact as online
+    /// until the offline messages end. Entries that are found later are pushed.
     pub offline_search_ms: u64,
     /// The interval between checks for undelivered messages, in milliseconds. A check searches the database if a push may have
     /// been lost.
     pub check_ms: u64,
-    /// One in so many checks searches the database even without a sign of loss.
+    /// Every nth check searches the database even without a sign of loss.
     pub checks_per_search: u8,
-    /// Wait for an answer of the database before it is asked again, in milliseconds.
+    /// The timeout after which a database request is repeated, in milliseconds.
     pub answer_timeout_ms: u64,
-    /// Wait before a failed question is asked again, in milliseconds.
+    /// The delay before retrying a failed request, in milliseconds.
     pub retry_ms: u64,
-    /// The longest such wait between searches for undelivered messages, which doubles: while a database is away each of its
-    /// users' sessions searches again and again.
+    /// The longest backoff between searches for undelivered messages, in milliseconds. The backoff doubles, because
+    /// during a database outage every session of its users keeps retrying.
     pub search_retry_max_ms: u64,
-    /// How long a new session waits for its registration before it looks for undelivered messages all the same.
+    /// How long a new session waits for its registration before it searches for undelivered messages anyway, in
+    /// milliseconds.
     pub register_wait_ms: u64,
     /// Planted bugs; none outside the simulator.
     pub mutations: Mutations,

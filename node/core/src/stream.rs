@@ -1,16 +1,18 @@
-//! Live streams: virtual rooms, who may push into them, and who gets what is pushed.
+//! Live streams: virtual rooms, their publishers and their subscribers.
 //!
 //! ```text
 //! session ── Publisher ──Push──▶ Relay (or its backup) ──Fan──▶ Subscriptions ── sessions
 //!            (its node)  ◀─Settled─  (two nodes per room)        (each node that has subscribers)
 //! ```
 //!
-//! A room lives in the memory of two nodes, chosen by rendezvous hashing: its relay and a backup. Both know its owner,
-//! who may push, and which nodes have subscribers; either may carry a push on. A pusher's node sends its frames to one
-//! of them, keeps them until they are settled, and sends them again, in order, to the other one when the first does
-//! not answer. Frames of one session are numbered, and a subscriber's node passes on only what is higher than what it
-//! has heard: so one pusher's frames arrive in order and never twice, whichever way they took. What is late is dropped;
-//! nothing here is stored.
+//! A room lives in the memory of two nodes, chosen by rendezvous hashing: its relay and a backup. Both know the account
+//! that owns it, the accounts that may push, and the nodes with subscribers, and either can forward a push. A
+//! publisher's node sends its frames to one of them and keeps them until they are acknowledged. If that node does not
+//! respond, it resends them in order to the other.
+//!
+//! Each session numbers its frames, and a subscriber's node forwards only numbers above the highest that it has seen.
+//! One publisher's frames therefore arrive in order and without duplicates, by either route. Late frames are dropped,
+//! and nothing is stored.
 
 mod machine;
 mod operations;
@@ -34,15 +36,14 @@ pub use machine::Streams;
 /// One piece of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// What clients see as its id; random.
+    /// The random ID that clients see.
     pub id: i64,
-    /// For applications; none from binary pushes.
+    /// An application-defined type; `None` for binary pushes.
     pub dtype: Option<i8>,
-    /// The data.
     pub body: Bytes,
 }
 
-/// How a subscriber wants frames.
+/// The format in which a subscriber receives frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
     /// As a struct (command 94).
@@ -51,58 +52,41 @@ pub enum Form {
     Binary,
 }
 
-/// What a session wants of a room.
+/// A session's operation on a virtual room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
-    /// Make it.
-    Create {
-        /// Who owns it.
-        owner: AccountId,
-    },
-    /// End it; nothing happens when somebody else asks than its owner.
-    Remove {
-        /// Who asks.
-        by: AccountId,
-    },
-    /// Let an account push.
-    Grant {
-        /// Who asks.
-        by: AccountId,
-        /// Whom.
-        to: AccountId,
-    },
-    /// Let an account push no more.
-    Withdraw {
-        /// Who asks.
-        by: AccountId,
-        /// Whom.
-        from: AccountId,
-    },
-    /// Get what is pushed from now on; once more with another form changes the form.
+    /// Creates the room.
+    Create { owner: AccountId },
+    /// Removes the room. It has no effect unless `by` is the owner.
+    Remove { by: AccountId },
+    /// The owner `by` allows the account `to` to push.
+    Grant { by: AccountId, to: AccountId },
+    /// The owner `by` revokes the permission of the account `from` to push.
+    Withdraw { by: AccountId, from: AccountId },
+    /// Subscribes to later pushes. Repeating it with another form changes the form.
     Subscribe(Form),
-    /// Get nothing more.
+    /// Ends the subscription.
     Unsubscribe,
 }
 
-/// What became of an operation.
+/// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
     Done,
     /// Only the owner may do that.
     Denied,
     /// There is no such room.
     NoSuchRoom,
-    /// A limit is reached: rooms of a node, pushers of a room, subscriptions of a session.
+    /// A limit is reached: rooms per node or owner, publishers per room, or subscriptions per session.
     TooMany,
-    /// No node that could know has answered in time.
+    /// Neither the relay nor its backup responded in time.
     Unavailable,
 }
 
-/// What a relay says to a push.
+/// A relay's response to a push.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It went out, and so did all with lower numbers of this session.
+    /// The frame was forwarded. This also acknowledges the session's lower numbers.
     Relayed,
     /// The account may not push, or the room was removed.
     Denied,
@@ -110,18 +94,17 @@ pub enum Verdict {
     Unknown,
 }
 
-/// A room as one of its two nodes tells the other.
+/// A room's state, as replicated between its two nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomState {
-    /// Which room.
     pub room: VirtualRoomId,
-    /// Who owns it.
+    /// The account that owns the room.
     pub owner: AccountId,
-    /// Who else may push, in order of their names.
+    /// The other accounts that may push, sorted by name.
     pub pushers: Vec<AccountId>,
-    /// Of two states the higher version counts.
+    /// Of two states, the higher version wins.
     pub version: u64,
-    /// It was removed; told so that an older state does not bring it back.
+    /// Whether the room was removed. This is replicated so that an older state cannot restore it.
     pub removed: bool,
     /// Milliseconds since the last push.
     pub idle_ms: u64,
@@ -129,77 +112,60 @@ pub struct RoomState {
     pub subscribers: Vec<NodeName>,
 }
 
-/// What nodes say to each other.
+/// A message between the stream machines of two nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// A session's operation, to a node that has the room or shall have it.
+    /// A session's operation, sent to the room's relay or backup.
     Ask {
-        /// The answer names it.
+        /// The ID to use in the response.
         request: u64,
-        /// Which room.
         room: VirtualRoomId,
-        /// What.
         operation: Operation,
     },
-    /// What became of it. [`Outcome::NoSuchRoom`] means: not known here.
-    Answer {
-        /// Which question.
-        request: u64,
-        /// What.
-        outcome: Outcome,
-    },
-    /// A frame, to a node that has the room.
+    /// The result of an operation. [`Outcome::NoSuchRoom`] means only that the sender does not know the room.
+    Answer { request: u64, outcome: Outcome },
+    /// A frame, sent to the room's relay or backup.
     Push {
-        /// Which room.
         room: VirtualRoomId,
-        /// Who pushes.
+        /// The publishing session.
         session: SessionId,
         /// Its account.
         account: AccountId,
         /// Rises with every push of the session.
         number: u64,
-        /// The frame.
         frame: Frame,
     },
-    /// What became of a push.
+    /// The response to a push.
     Settled {
-        /// Which room.
         room: VirtualRoomId,
-        /// Whose push.
         session: SessionId,
-        /// Which.
         number: u64,
-        /// What.
         verdict: Verdict,
     },
-    /// A frame, to a node that has subscribers.
+    /// A frame, sent to a node that has subscribers.
     Fan {
-        /// Which room.
         room: VirtualRoomId,
-        /// Its owner, whom subscribers are told as the sender.
+        /// The room's owner, which subscribers see as the sender.
         owner: AccountId,
-        /// Who pushed.
+        /// The publishing session.
         session: SessionId,
         /// The number of the push.
         number: u64,
-        /// The frame.
         frame: Frame,
     },
-    /// The sending node has, or has no more, subscribers in these rooms.
+    /// Reports whether the sending node has subscribers in these rooms.
     Announce {
-        /// Which rooms.
         rooms: Vec<VirtualRoomId>,
-        /// Whether it has.
         subscribed: bool,
     },
-    /// The sending node ought to know these rooms, in which the receiver has subscribers, and there are none: they have ended.
+    /// These rooms, in which the receiver has subscribers, belong on the sending node but do not exist there.
     Gone(Vec<VirtualRoomId>),
-    /// A room, to the other node that has it or shall have it.
+    /// Replicates a room to its relay or backup.
     Put(RoomState),
 }
 
 impl Message {
-    /// Bytes of content, which queues are bounded by; nothing for what must not be dropped.
+    /// Returns the size that counts against queue limits. It is 0 for messages that must not be dropped.
     #[must_use]
     pub fn content_bytes(&self) -> usize {
         match self {
@@ -209,116 +175,89 @@ impl Message {
     }
 }
 
-/// What a frame without data counts in queues.
+/// The size that a frame counts in queues in addition to its body.
 pub const FRAME_OVERHEAD_BYTES: usize = 256;
 
-/// What happens to the streams of a node.
+/// An input of [`Streams`].
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A session wants something of a room.
+    /// A session requests an operation.
     Asked {
-        /// Which session.
         session: SessionId,
-        /// The outcome names it; a number is used once.
+        /// A unique ID, which [`Effect::Answered`] repeats.
         request: u64,
-        /// Which room.
         room: VirtualRoomId,
-        /// What.
         operation: Operation,
     },
-    /// A session pushes.
+    /// A session publishes a frame.
     Pushed {
-        /// Which session.
         session: SessionId,
         /// Its account.
         account: AccountId,
-        /// Into which room.
         room: VirtualRoomId,
-        /// What.
         frame: Frame,
     },
     /// A session ended, and with it its subscriptions.
     SessionClosed(SessionId),
-    /// Another node says something.
-    Received {
-        /// Which node.
-        from: NodeName,
-        /// What.
-        message: Message,
-    },
-    /// Something that was sent to this node has not arrived.
+    /// A message arrived from another node.
+    Received { from: NodeName, message: Message },
+    /// A message to the given node was not delivered.
     Unreached(NodeName),
-    /// Another set of nodes serves.
+    /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for the streams.
+/// An I/O operation that the shell performs for [`Streams`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Say something to another node; in order per node, losing it is allowed and told by [`Event::Unreached`].
-    Send {
-        /// Which node.
-        to: NodeName,
-        /// What.
-        message: Message,
-    },
-    /// Answer a session's operation.
-    Answered {
-        /// Which operation.
-        request: u64,
-        /// What became of it.
-        outcome: Outcome,
-    },
-    /// Give a frame to sessions of this node.
+    /// Send a message, in order per node. It may be lost, which [`Event::Unreached`] reports.
+    Send { to: NodeName, message: Message },
+    /// Respond to a session's operation.
+    Answered { request: u64, outcome: Outcome },
+    /// Deliver a frame to sessions of this node.
     Deliver {
-        /// From which room.
         room: VirtualRoomId,
-        /// Its owner.
+        /// The room's owner.
         owner: AccountId,
-        /// What.
         frame: Frame,
-        /// To whom, and how.
+        /// The subscribers, each with its format.
         to: Vec<(SessionId, Form)>,
     },
-    /// Tell a session that its push was refused.
-    Refused {
-        /// Which session.
-        session: SessionId,
-        /// Which room.
-        room: VirtualRoomId,
-    },
-    /// So many pushes found no relay in time.
+    /// Notify a session that its push was refused.
+    Refused { session: SessionId, room: VirtualRoomId },
+    /// This many pushes were dropped because they reached no relay in time.
     Dropped(u64),
 }
 
-/// Limits and waits of the streams.
+/// Limits and timeouts of streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// A room without a push for so long is removed, in milliseconds.
+    /// A room is removed after this many milliseconds without a push.
     pub idle_ms: u64,
-    /// Most rooms one node holds.
+    /// The maximum number of rooms on one node.
     pub max_rooms: usize,
-    /// Most rooms of one owner that one node holds, those that were removed a moment ago among them.
+    /// The maximum number of one owner's rooms on one node, including recently removed ones.
     pub max_rooms_per_owner: usize,
-    /// Most accounts a room's owner lets push.
+    /// The maximum number of accounts that a room's owner can allow to push.
     pub max_pushers: usize,
-    /// Most rooms one session subscribes to.
+    /// The maximum number of subscriptions per session.
     pub max_subscriptions: usize,
-    /// Most bytes of one session's frames that are kept for being sent again.
+    /// The maximum bytes of frames that are kept for resending, per session and room.
     pub max_unsettled_bytes: usize,
-    /// A relay that says nothing for so long is passed over, in milliseconds.
+    /// The timeout after which a node fails over from an unresponsive relay, in milliseconds.
     pub answer_timeout_ms: u64,
-    /// Wait before both owners of a room are tried once more, in milliseconds.
+    /// The delay before retrying after both of a room's nodes have failed, in milliseconds.
     pub retry_ms: u64,
-    /// How long an operation is tried, in milliseconds.
+    /// The total timeout of an operation, in milliseconds.
     pub operation_timeout_ms: u64,
-    /// A push that has found no relay for so long is dropped, in milliseconds.
+    /// A push that has reached no relay for this many milliseconds is dropped.
     pub push_lifetime_ms: u64,
-    /// How often a node says in which rooms it has subscribers, in milliseconds; believed three times as long.
+    /// The interval at which a node announces its subscribed rooms, in milliseconds. An announcement is valid for three
+    /// intervals.
     pub announce_interval_ms: u64,
-    /// After a change of the view, "not known" is no proof for so long, in milliseconds.
+    /// For this many milliseconds after a view change, a room that its nodes do not know may still exist.
     pub settle_ms: u64,
     /// Planted bugs; none outside the simulator.
     pub mutations: Mutations,

@@ -14,13 +14,13 @@ use crate::time::{Moment, earliest};
 const CHECK_VALID_MS: u64 = 2_000;
 /// An empty piece follows this much silence, so that recipients can tell a pause from a dead node.
 const KEEPALIVE_MS: u64 = 10_000;
-/// The most text in one piece.
+/// The maximum bytes of text in one piece.
 const PIECE_BYTES_MAX: usize = 4 << 10;
 
 /// The limits of one stream.
 #[derive(Debug, Clone, Copy)]
 pub struct Config {
-    /// The most text.
+    /// The maximum bytes of text.
     pub bytes_max: usize,
     /// The longest pause of the writer.
     pub idle_ms: u64,
@@ -155,7 +155,7 @@ impl<R: Clone> Stream<R> {
         self.ending.get_or_insert(ending);
     }
 
-    /// A check that began at `since` has found that the writer may send to `recipients`.
+    /// Records that a check which began at `since` found that the writer may send to `recipients`.
     pub fn checked(
         &mut self,
         now: Moment,
@@ -186,7 +186,7 @@ impl<R: Clone> Stream<R> {
         self.send(now, effects);
     }
 
-    /// When [`Self::timer`] is due; `None` once the stream has ended.
+    /// Returns when [`Self::timer`] is due, or `None` once the stream has ended.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         let idle = self.last_written.plus_ms(self.config.idle_ms);

@@ -1,11 +1,12 @@
-//! The session's node on the way to a home: lanes that keep the order of a sender.
+//! Lanes: ordered send queues from a session's node to the homes of its conversations.
 //!
-//! A lane belongs to one session and one conversation. It holds every message without an outcome, in order, and
-//! uses one home at a time: first it *opens* the conversation there and learns the tenure, then it sends its
-//! messages with numbers 0, 1, 2 … within this attempt. When the home changes, the stream breaks, or the home
-//! reports a conflict, the lane opens again under a higher attempt number and sends everything without an outcome
-//! again, in order, ahead of later messages. Answers to older attempts are ignored: whatever they say, the
-//! repetition finds out under the lock.
+//! A lane belongs to one session and one conversation. It holds every message without an outcome, in order, and uses
+//! one home at a time. It first *opens* the conversation there and learns the tenure, and then sends its messages with
+//! the indexes 0, 1, 2 … of this attempt.
+//!
+//! If the home changes, the stream breaks or the home reports a conflict, the lane reopens with a higher attempt
+//! number. It then resends every message without an outcome, in order, ahead of later messages. Responses to older
+//! attempts are ignored, because the retry finds their outcome under the conversation's lock.
 
 mod lane;
 mod machine;
@@ -29,183 +30,156 @@ pub use machine::Submitter;
 pub struct LaneId {
     /// The sending session.
     pub session: SessionId,
-    /// Where to.
     pub conversation: ConversationId,
 }
 
-/// Where a submission stands in its lane; the home accepts only the next index of the newest attempt.
+/// A submission's position in its lane. The home accepts only the next index of the newest attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneStamp {
-    /// The lane.
     pub lane: LaneId,
-    /// The stay of the conversation at the home, as told when it was opened.
+    /// The tenure that the home reported when the conversation was opened.
     pub tenure: Tenure,
-    /// Grows with every opening, over all lanes of a node's life.
+    /// Increases with every opening, across all lanes of the process.
     pub attempt: u64,
     /// 0, 1, 2 … within the attempt.
     pub index: u32,
 }
 
-/// Why a home does not open a conversation. The lane waits a little and opens again where its view says.
+/// Why a home does not open a conversation. The lane backs off, and then opens at the home in its current view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpenRefusal {
-    /// By its own view it is not the home, or it is leaving.
+    /// The node is not the home in its own view, or it is draining.
     NotHome,
-    /// Its queues are full, or the database does not answer.
+    /// The home is at a limit, or its database is not responding.
     Busy,
 }
 
-/// A home's answer to one submission.
+/// A home's response to one submission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// Stored and durable.
     Stored {
-        /// As stored.
         entry: Arc<Entry>,
-        /// Told to the sender although something was stored (4117).
+        /// An error for the sender although the entry was stored (4117).
         refusal: Option<Refusal>,
-        /// The delivered cursor of the sending device's class, where the home knows it.
+        /// The delivery cursor of the sending device's class, if the home knows it.
         cursor: Option<Seq>,
     },
-    /// It had been stored before.
+    /// A duplicate of a stored entry.
     Known {
-        /// What is stored.
+        /// The stored entry.
         known: KnownEntry,
-        /// The delivered cursor of the sending device's class, where the home knows it.
+        /// The delivery cursor of the sending device's class, if the home knows it.
         cursor: Option<Seq>,
     },
     /// Not allowed, and not stored by any earlier attempt either.
     Refused(Refusal),
-    /// No outcome: the tenure ended. Open again.
+    /// No outcome, because the tenure ended. The lane must reopen.
     Conflict,
-    /// No outcome: the home's queue is full. Open again later.
+    /// No outcome, because the home's queue is full. The lane resends later.
     Busy,
 }
 
-/// What a sender is told, once per submission and in order.
+/// The result for a sender, reported once per submission and in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Stored and durable: hand `entry` to the session's delivery as accepted.
+    /// Stored and durable. Pass `entry` to the session as [`crate::session::Event::Accepted`].
     Stored {
         /// As stored, with the submission's body.
         entry: Arc<Entry>,
-        /// Told although something was stored (4117).
+        /// An error for the sender although the entry was stored (4117).
         refusal: Option<Refusal>,
-        /// The delivered cursor of the sending device's class, where known.
+        /// The delivery cursor of the sending device's class, if known.
         cursor: Option<Seq>,
-        /// The client sent it again: it was stored under another key, so this is an echo of its own.
+        /// Whether it needs a separate echo, because the client resent a message that is stored under another key, or
+        /// the entry has been erased.
         repeated: bool,
     },
     /// Not allowed.
     Refused(Refusal),
-    /// Too much is under way for this session; nothing was sent and nothing will be stored.
+    /// The session has too many pending submissions. This one was not sent and will not be stored.
     Busy,
 }
 
-/// What happens to the lanes.
+/// An input of [`Submitter`].
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A session submits; `attempt` of the submission is set by the lane.
+    /// A session submits a message. The lane sets the submission's `attempt`.
     Submit {
-        /// Which session.
         session: SessionId,
-        /// What.
         submission: Submission,
     },
     /// A home opened a conversation.
     Opened {
-        /// Which home.
         from: NodeName,
-        /// For which lane.
         lane: LaneId,
-        /// For which attempt.
         attempt: u64,
-        /// The stay that submissions must name.
+        /// The tenure that submissions must name.
         tenure: Tenure,
     },
     /// A home did not open a conversation.
     OpenRefused {
-        /// Which home.
         from: NodeName,
-        /// For which lane.
         lane: LaneId,
-        /// For which attempt.
         attempt: u64,
-        /// Why.
         reason: OpenRefusal,
     },
-    /// A home answered a submission.
+    /// A home responded to a submission.
     Answered {
-        /// For which lane.
         lane: LaneId,
-        /// For which attempt.
         attempt: u64,
-        /// Which submission of the attempt.
+        /// The submission's index within the attempt.
         index: u32,
-        /// The answer.
         answer: Answer,
     },
-    /// The stream to a node broke: what was sent on it may be lost.
-    StreamBroken {
-        /// To which node.
-        node: NodeName,
-    },
-    /// Another set of nodes serves.
+    /// The stream to a node broke, so messages on it may be lost.
+    StreamBroken { node: NodeName },
+    /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A newer partition map is known.
     MapChanged(Arc<PartitionMap>),
-    /// A session ended. What it sent is still carried to its outcome, which then nobody is told.
+    /// A session ended. Its pending submissions are still completed, but their outcomes are not reported.
     SessionClosed(SessionId),
     /// A deadline was reached.
     Timer,
 }
 
-/// What the shell has to do for the lanes.
+/// An I/O operation that the shell performs for [`Submitter`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Ask a home to open a conversation.
+    /// Request that a home opens a conversation.
     SendOpen {
-        /// Which home.
         to: NodeName,
-        /// For which lane.
         lane: LaneId,
-        /// For which attempt.
         attempt: u64,
     },
-    /// Send a submission; on one ordered stream per home.
+    /// Send a submission, on one ordered stream per home.
     SendSubmission {
-        /// Which home.
         to: NodeName,
-        /// Its place.
         stamp: LaneStamp,
-        /// What.
         submission: Arc<Submission>,
     },
-    /// Tell the sender.
+    /// Report an outcome to the sending session.
     Outcome {
-        /// Which session.
         session: SessionId,
-        /// Which conversation.
         conversation: ConversationId,
-        /// Which submission.
         key: MessageKey,
-        /// What.
         outcome: Outcome,
     },
 }
 
-/// Limits and waits of the lanes.
+/// Limits and timeouts of lanes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Messages without an outcome per session; more are answered [`Outcome::Busy`].
+    /// The maximum number of messages without an outcome per session. Further ones get [`Outcome::Busy`].
     pub max_pending_per_session: usize,
-    /// How long a home may take to open or to answer before the lane opens again, in milliseconds.
+    /// The timeout of an open request or a submission, after which the lane reopens, in milliseconds.
     pub answer_timeout_ms: u64,
-    /// First wait after a refused opening, in milliseconds; doubles.
+    /// The first backoff after a refused opening, in milliseconds. It doubles with each failure.
     pub retry_min_ms: u64,
-    /// Longest wait after a refused opening, in milliseconds.
+    /// The longest backoff after a refused opening, in milliseconds.
     pub retry_max_ms: u64,
-    /// A lane without messages is forgotten after this many milliseconds.
+    /// An empty lane is evicted after this many milliseconds.
     pub idle_ms: u64,
 }
 

@@ -1,9 +1,9 @@
-//! The view: which nodes serve just now, as gossip shows it.
+//! The view: the nodes that currently serve, according to gossip.
 //!
-//! A node on its way out serves no more: homes and shards are others' at once. It has its sessions all the same until it has
-//! closed them one by one, and what is sent to them has to arrive meanwhile. So the view knows it, apart from those that serve.
+//! A draining node does not serve, so its homes and shards move at once. But it keeps its sessions until it has closed
+//! them one by one, and messages must reach them meanwhile. The view therefore lists draining nodes separately.
 //!
-//! Gossip has no total order, so two views are compared by a hash of the set and by nothing else.
+//! Gossip has no total order, so views are compared only by a hash of the set of serving nodes.
 
 use std::sync::OnceLock;
 
@@ -24,18 +24,18 @@ pub struct NodeInfo {
     pub boot_generation: Generation,
 }
 
-/// The set of serving nodes, sorted by name, one entry per name, and who is on the way out.
+/// The serving nodes, sorted and unique by name, and the draining nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct View {
     nodes: Vec<NodeInfo>,
-    /// Sorted. No part of the hash: they decide about nobody's place.
+    /// The draining nodes, sorted. They are not part of the hash, because they do not affect placement.
     #[serde(default)]
     leaving: Vec<NodeName>,
     hash: ViewHash,
     /// Whether all nodes place homes by [`crate::feature::Feature::GroupedHomes`].
     #[serde(skip)]
     groups_homes: bool,
-    /// Owners of every presence shard, as places in `nodes`; made when first asked for.
+    /// The owners of every presence shard, as indexes into `nodes`. Computed on first use.
     #[serde(skip)]
     owners: OnceLock<Vec<[Option<u16>; SHARD_REPLICAS]>>,
 }
@@ -49,7 +49,7 @@ impl PartialEq for View {
 impl Eq for View {}
 
 impl View {
-    /// Builds a view. Of two entries with one name the higher boot generation stays.
+    /// Builds a view. Of two entries with the same name, the higher boot generation is kept.
     #[must_use]
     pub fn new(mut nodes: Vec<NodeInfo>) -> Self {
         nodes.sort_by(|a, b| {
@@ -68,7 +68,7 @@ impl View {
         }
     }
 
-    /// The same with nodes on their way out, which hold nothing but their sessions.
+    /// Sets the draining nodes, which hold only their sessions.
     #[must_use]
     pub fn with_leaving(self, leaving: impl IntoIterator<Item = NodeName>) -> Self {
         let mut leaving: Vec<NodeName> = leaving.into_iter().filter(|name| !self.contains(name)).collect();
@@ -89,19 +89,19 @@ impl View {
         self.groups_homes
     }
 
-    /// The nodes, sorted by name.
+    /// Returns the serving nodes, sorted by name.
     #[must_use]
     pub fn nodes(&self) -> &[NodeInfo] {
         &self.nodes
     }
 
-    /// The identity of the set of serving nodes.
+    /// Returns the hash of the set of serving nodes.
     #[must_use]
     pub fn hash(&self) -> ViewHash {
         self.hash
     }
 
-    /// The entry of a node.
+    /// Returns a serving node.
     #[must_use]
     pub fn get(&self, name: &NodeName) -> Option<&NodeInfo> {
         let place = self.nodes.binary_search_by(|node| node.name.cmp(name)).ok()?;
@@ -114,7 +114,7 @@ impl View {
         self.get(name).is_some()
     }
 
-    /// Nodes that may have sessions: those that serve, and those on their way out.
+    /// Returns the nodes that may have sessions: the serving and the draining ones.
     pub fn with_sessions(&self) -> impl Iterator<Item = &NodeName> {
         self.nodes.iter().map(|node| &node.name).chain(&self.leaving)
     }
@@ -125,7 +125,7 @@ impl View {
         self.contains(name) || self.leaving.binary_search(name).is_ok()
     }
 
-    /// The owners of a presence shard, best first ([`placement::shard_owners`], remembered).
+    /// Returns the owners of a presence shard, best first. This caches [`placement::shard_owners`].
     #[must_use]
     pub fn owners(&self, shard: ShardId) -> [Option<&NodeName>; SHARD_REPLICAS] {
         let table = self
@@ -151,7 +151,7 @@ impl View {
         places
     }
 
-    /// Whether nobody serves.
+    /// Returns whether no node serves.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
@@ -164,7 +164,7 @@ impl Default for View {
     }
 }
 
-/// Lengths are hashed in front of names, so that no two sets read the same.
+/// Hashes the nodes. Each name is prefixed with its length, so that different sets give different input.
 fn hash_of(nodes: &[NodeInfo]) -> ViewHash {
     let mut hasher = Xxh3::new();
     for node in nodes {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_changes_the_hash_and_the_newest_life_wins() {
+    fn restart_changes_the_hash_and_the_newest_generation_wins() {
         let before = View::new(vec![node("a", 1)]);
         let both = View::new(vec![node("a", 1), node("a", 2)]);
         assert_ne!(before.hash(), both.hash());
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_its_way_out_has_sessions_and_nothing_else() {
+    fn draining_node_has_only_sessions() {
         let [a, b, c] = ["a", "b", "c"].map(|name| NodeName::new(name).unwrap());
         let serving = View::new(vec![node("a", 1)]);
         let view = serving.clone().with_leaving([b.clone(), a.clone()]);

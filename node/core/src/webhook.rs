@@ -55,7 +55,7 @@ impl Failure {
 pub enum Kind {
     /// Send the oldest events that are not deferred.
     Head,
-    /// Send one event from behind a failing head.
+    /// Send one event that follows a failing head.
     Probe,
     /// Check whether there is an event to probe with, without sending it.
     Peek,
@@ -186,7 +186,7 @@ impl<P: Copy + Ord> Schedule<P> {
         }
     }
 
-    /// Takes the outcome of the step that [`Self::next_step`] returned.
+    /// Applies the outcome of the step that [`Self::next_step`] returned.
     pub fn finish(&mut self, now: Moment, kind: Kind, outcome: Outcome<P>) {
         match kind {
             Kind::Head => self.head_finished(now, outcome),
@@ -242,7 +242,8 @@ impl<P: Copy + Ord> Schedule<P> {
         }
     }
 
-    /// The head has moved past `last`. A successful probe vouches for the endpoint until the head reaches it.
+    /// Records that the head has moved past `last`. A successful probe shows that the endpoint works, until the head
+    /// reaches that probe.
     fn head_advanced(&mut self, last: Option<P>) {
         (self.failures, self.rounds) = (0, 0);
         if !self.endpoint_works || last.is_none() || last >= self.probed {

@@ -45,7 +45,7 @@ pub struct Writer {
 }
 
 impl Stamp {
-    /// Rises even if the writer's clock is behind.
+    /// Advances the stamp. It increases even if the writer's clock is behind.
     fn advance(&mut self, writer: Writer) {
         let ms = writer.now_ms.max((self.0 >> 8) + 1).min(u64::MAX >> 8);
         self.0 = ms << 8 | u64::from(writer.data_center.0);
@@ -225,7 +225,8 @@ pub struct LiveAccount {
     pub devices: DeviceList,
     /// The end-to-end encryption keys.
     pub keys: Option<Box<AccountKeys>>,
-    /// Travels beside the record, because 0.2.0 refuses a longer one; see [`AccountRecord::encode_additions`].
+    /// The login name binding. It is sent beside the record, because 0.2.0 rejects a longer record; see
+    /// [`AccountRecord::encode_additions`].
     #[serde(skip)]
     pub name: Option<NameBinding>,
 }
@@ -274,7 +275,7 @@ impl LiveAccount {
         }
     }
 
-    /// Equal versions are ordered by value, so that the result never depends on the order of the arguments.
+    /// Merges two versions. Ties are broken by value, so the result does not depend on the order of the arguments.
     fn merge(&self, other: &Self) -> Self {
         let (ours, theirs) = (&self.stamps, &other.stamps);
         let (credential, password_hash) =
@@ -306,18 +307,15 @@ impl LiveAccount {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "nearly all records are live")]
 pub enum AccountState {
-    /// It exists.
     Live(LiveAccount),
     /// It was deleted, which is final.
     Deleted(SentMessages),
 }
 
-/// Everything that data centres share about one account.
+/// The replicated state of one account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountRecord {
-    /// The account.
     pub id: AccountId,
-    /// Its state.
     pub state: AccountState,
 }
 

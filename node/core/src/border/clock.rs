@@ -8,7 +8,7 @@ use crate::id::Mid;
 
 /// Clocks that differ by no more than a minute agree.
 const TOLERANCE_NS: u64 = 60_000_000_000;
-/// A system clock that no peer confirms or contradicts is believed after an hour.
+/// A system clock that no peer confirms or contradicts is trusted after an hour.
 const DISPUTE_MAX_NS: i64 = 3_600_000_000_000;
 
 /// Simultaneous readings of a node's clocks, in nanoseconds.
@@ -23,11 +23,12 @@ pub struct Reading {
 /// One node's clock for events.
 #[derive(Debug, Clone, Copy)]
 pub struct EventClock {
-    /// Its time minus the monotonic clock.
+    /// This clock's time minus the monotonic clock.
     offset_ns: i64,
-    /// Whether a peer has agreed with it and the system clock at once.
+    /// Whether a peer's clock has agreed with both this clock and the system clock.
     is_confirmed: bool,
-    /// While it differs from the system clock: when that began or a peer last agreed with it, on the monotonic clock.
+    /// Set while this clock differs from the system clock: the monotonic time at which that began, or at which a peer
+    /// last agreed with this clock.
     disputed_ns: Option<i64>,
 }
 
@@ -35,7 +36,7 @@ fn agree(one_ns: i64, other_ns: i64) -> bool {
     one_ns.abs_diff(other_ns) <= TOLERANCE_NS
 }
 
-/// A clock that shows a time before 2026 has been reset.
+/// Returns `false` for a time before 2026, which indicates a clock that was reset.
 fn is_possible(time_ns: i64) -> bool {
     time_ns >= Mid::FIRST_EVENT.timestamp_ns()
 }
@@ -51,7 +52,8 @@ impl EventClock {
         }
     }
 
-    /// Without a confirmation the earlier of two times is safer, because a late event delays no other.
+    /// Returns whether to switch to `other_ns`. Without a confirmation the earlier time is safer, because an event with
+    /// an old timestamp delays no other event.
     fn prefers(&self, own_ns: i64, other_ns: i64) -> bool {
         is_possible(other_ns) && (!is_possible(own_ns) || (other_ns < own_ns && !self.is_confirmed))
     }
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn node_that_starts_ahead_or_reset_follows_its_peer_for_as_long_as_that_lasts() {
+    fn node_with_a_fast_or_reset_clock_follows_its_peer() {
         for error_ns in [DAY_NS, -START_NS] {
             let mut clock = EventClock::new(at(0, error_ns));
             for minute in (0..300).step_by(30) {
@@ -155,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn step_is_followed_once_a_peer_confirms_it_or_after_an_hour() {
+    fn clock_step_is_followed_once_a_peer_confirms_it_or_after_an_hour() {
         let mut clock = EventClock::new(at(0, 0));
         assert_eq!(clock.now_ns(at(1, DAY_NS)), at(1, 0).wall_ns);
         let mut confirmed = clock;

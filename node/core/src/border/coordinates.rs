@@ -20,7 +20,6 @@ pub use machine::Coordinates;
 /// Identifies the session list of one process.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListId {
-    /// The node's data centre.
     pub data_center: DataCenterNumber,
     /// The node that holds the connections.
     pub node: NodeName,
@@ -62,9 +61,7 @@ impl ListId {
 pub struct Session {
     /// Its ID on its node.
     pub id: SessionId,
-    /// Its account.
     pub account: AccountId,
-    /// Its device class.
     pub class: DeviceClass,
     /// Login time in Unix milliseconds.
     pub logged_in_ms: u64,
@@ -91,7 +88,6 @@ pub enum Peer {
 /// The state of the sender's copy of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// The list.
     pub list: ListId,
     /// A counter that the list's node raises as long as it runs.
     pub heartbeat: u64,
@@ -138,7 +134,6 @@ pub enum Message {
     Delta(Summary, Delta),
     /// Requests the next delta or snapshot page.
     Request {
-        /// The list.
         list: ListId,
         /// The version that the sender has, or that of the snapshot that it loads.
         version: u64,
@@ -149,7 +144,6 @@ pub enum Message {
     Page(Summary, Page),
 }
 
-/// An input of the machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// Sessions of this node opened or closed, in this order.
@@ -159,12 +153,7 @@ pub enum Event {
     /// The other data centres that are not retired have changed. Lists of former peers expire.
     Peers(Vec<DataCenterNumber>),
     /// A message arrived.
-    Received {
-        /// Its sender.
-        from: Peer,
-        /// The message.
-        message: Message,
-    },
+    Received { from: Peer, message: Message },
     /// The deadline was reached.
     Timer {
         /// Selects the recipients of the digest.
@@ -172,19 +161,12 @@ pub enum Event {
     },
 }
 
-/// An output of the machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Send a message.
-    Send {
-        /// Its recipient.
-        to: Peer,
-        /// The message.
-        message: Message,
-    },
+    Send { to: Peer, message: Message },
     /// Update the presence shards with a list of another data centre: first remove `closed`, then add `opened`.
     Import {
-        /// The list.
         list: ListId,
         /// New sessions.
         opened: Vec<Session>,

@@ -1,15 +1,17 @@
-//! Ships the owed conversations of one database to one peer: a data centre, or another cluster in a network.
+//! Replicates the conversations of one database to one peer: a data centre, or another cluster in a network.
 //!
-//! The [`Shipper`] polls the owed rows, reads the events that they name and sends them in [`Shipment`]s. A shipment ends with the
-//! heads of the log at that place, and the peer answers [`Answer::Present`] only if it has them. One such answer therefore
-//! settles the whole log up to there, and lost, repeated or reordered shipments are harmless. So is a second shipper.
+//! An *owed row* records the log entries of a conversation that the peer has not acknowledged. The [`Shipper`] polls
+//! these rows, reads their events and sends them in [`Shipment`]s. A shipment ends with the heads of the log at that
+//! position, and the peer responds with [`Answer::Present`] only if it has them. One such response therefore
+//! acknowledges the whole log up to there, so lost, repeated or reordered shipments are harmless, as is a second
+//! shipper.
 //!
-//! * **Own events** are sent at once, without waiting for earlier answers.
-//! * **Foreign events** normally reach the peer from their origin. They are left out, and after [`Config::relay_delay_ms`] their
-//!   heads are *offered* in a shipment without events.
-//! * After [`Answer::Missing`] the shipper sends what it left out. If it left nothing out, it goes back in the log, twice as far
-//!   each time, and finally sends a baseline.
-//! * A conversation that the peer refuses stays owed and is retried with backoff, while the others continue.
+//! - **Local events** are sent at once, without waiting for earlier responses.
+//! - **Foreign events** normally reach the peer from their origin. They are omitted, and after
+//!   [`Config::relay_delay_ms`] their heads are *offered* in a shipment without events.
+//! - After [`Answer::Missing`] the shipper sends the omitted events. If it omitted none, it rewinds the log, twice as
+//!   far each time, and finally sends a baseline.
+//! - A conversation that the peer rejects stays owed and is retried with backoff, while the others continue.
 //!
 //! Memory is bounded by the [`Config`], whatever the size of the backlog.
 
@@ -32,18 +34,17 @@ pub struct RequestId(pub u64);
 /// One of the two streams to the peer. Each has its own limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stream {
-    /// Conversations that owe a few recent entries.
+    /// Conversations with a few recent unacknowledged entries.
     Live,
-    /// All others.
+    /// All other conversations.
     Backlog,
 }
 
 /// An owed row: entries of a conversation that the peer has not acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owed {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The first owed entry. 0 asks for a baseline and the whole log.
+    /// The first owed entry. 0 requests a baseline and the whole log.
     pub first: Seq,
     /// The last owed entry.
     pub last: Seq,
@@ -54,7 +55,7 @@ pub struct Owed {
 /// Which owed rows to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scan {
-    /// The youngest rows.
+    /// The most recently created rows.
     Newest,
     /// The next page of a scan over all rows, oldest first. The shell keeps the position, and starts again after a short page.
     Next,
@@ -66,31 +67,27 @@ pub enum Scan {
 /// else its `first` rises above `through`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settled {
-    /// The conversation.
     pub conversation: ConversationId,
     /// The row's `first` as last seen.
     pub from: Seq,
     /// The peer has the log up to here.
     pub through: Seq,
-    /// The timestamp of the newest acknowledged event, in Unix nanoseconds. What remains is not owed for longer.
+    /// The timestamp of the newest acknowledged event, in Unix nanoseconds. It bounds the age of the remaining entries.
     pub timestamp_ns: i64,
 }
 
 /// A part of a conversation's log, both ends included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogRange {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The first entry.
     pub from: Seq,
-    /// The last entry.
     pub to: Seq,
 }
 
 /// A stored event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEvent {
-    /// Its place in the local log.
+    /// The position in the local log.
     pub seq: Seq,
     /// The conversation's heads after it.
     pub heads: Vec<EventRef>,
@@ -116,7 +113,6 @@ pub enum Page {
 /// Events of one conversation. Without events it is an offer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shipment {
-    /// The conversation.
     pub conversation: ConversationId,
     /// The receiver submits them in this order.
     pub events: Vec<Submission>,
@@ -124,7 +120,7 @@ pub struct Shipment {
     pub heads: Vec<EventRef>,
 }
 
-/// The peer's answer to a shipment or a baseline.
+/// The peer's response to a shipment or a baseline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// Every event is durable there, and every head is stored or at most the peer's floor.
@@ -133,7 +129,7 @@ pub enum Answer {
     Missing,
     /// An event is malformed or does not fit the conversation. Holds the reason.
     Refused(String),
-    /// The peer cannot store it just now.
+    /// The peer is temporarily unable to store it.
     Unavailable,
 }
 
@@ -151,7 +147,7 @@ pub enum Blockage {
     Incomplete,
 }
 
-/// What happens to a shipper. Results of requests that have timed out are ignored.
+/// An input of the shipper. Results of requests that have timed out are ignored.
 #[derive(Debug, Clone)]
 pub enum Event {
     /// The result of [`Effect::List`].
@@ -172,12 +168,12 @@ pub enum Event {
     Timer,
 }
 
-/// What the shell does for a shipper.
+/// An I/O operation that the shell performs for the shipper.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// List at most so many of the peer's owed rows.
+    /// List the peer's owed rows, up to the given limit.
     List(RequestId, Scan, usize),
-    /// Read events, with bodies of about so many bytes in all. The first range gets an event whatever its size.
+    /// Read events, up to roughly the given total of body bytes. The first range returns one event whatever its size.
     Read(RequestId, Vec<LogRange>, usize),
     /// Send shipments, connecting first if necessary.
     Send(RequestId, Stream, Vec<Shipment>),
@@ -185,7 +181,7 @@ pub enum Effect {
     SendBaseline(RequestId, ConversationId),
     /// Update the owed rows.
     Settle(RequestId, Vec<Settled>),
-    /// Close a stream that does not answer.
+    /// Close an unresponsive stream.
     Disconnect(Stream),
     /// Report a conversation that stays owed.
     Blocked(ConversationId, Blockage),
@@ -221,25 +217,26 @@ pub struct Config {
     pub polls: bool,
     /// The interval between lists of the newest rows. It grows by 1 ms per 20 rows found.
     pub poll_ms: u64,
-    /// The same after a second without rows.
+    /// The poll interval after a second without rows.
     pub idle_poll_ms: u64,
     /// The pause between two scans over all rows.
     pub scan_ms: u64,
     /// The interval between updates of the owed rows.
     pub settle_ms: u64,
-    /// How long foreign events are left to their origin.
+    /// How long to wait for the origin of a foreign event to deliver it, before offering it to the peer.
     pub relay_delay_ms: u64,
     /// Sends the foreign events of rooms at once, because their origin does not reach every peer.
     pub relays_rooms: bool,
-    /// Older rows are backlog. A busy conversation also gives up its place after this long if others are waiting.
+    /// Rows older than this are backlog. A busy conversation also releases its place after this long if others are
+    /// waiting.
     pub live_age_ms: u64,
     /// The timeout of a request.
     pub timeout_ms: u64,
     /// The timeout of a baseline, which has a part for each member of a room.
     pub baseline_timeout_ms: u64,
-    /// The pause after a failed request.
+    /// The backoff after a failed request.
     pub retry: Backoff,
-    /// The pause of a conversation that is blocked or unavailable.
+    /// The backoff for a conversation that is blocked or unavailable.
     pub deferral: Backoff,
 }
 

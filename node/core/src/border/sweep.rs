@@ -41,8 +41,8 @@ pub enum Kind {
     Conversations,
     /// Read positions and preferences. A pass marks their differences but does not wait for them to arrive.
     MemberStates,
-    /// The registers of conversations and their members, which can differ after lost commits although the heads are equal.
-    /// They are never owed: the side that runs the pass sends its own, if the peer has its heads.
+    /// The registers of conversations and their members, which can differ after lost commits although the heads are
+    /// equal. They are never marked as owed: the side that runs the pass sends its own, if the peer has its heads.
     Registers,
     /// Delivery cursors. A pass marks their differences but does not wait for them to arrive. They can differ for as long as a
     /// device has confirmed only one of two concurrent runs of events.
@@ -52,7 +52,6 @@ pub enum Kind {
 /// The items of one kind in the slots `[from, until)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Range {
-    /// The kind.
     pub kind: Kind,
     /// The first slot.
     pub from: Slot,
@@ -183,7 +182,7 @@ impl Sweep {
     }
 }
 
-/// How far a syncing data centre has come with one peer.
+/// The progress of a syncing data centre with one peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerProgress {
     /// The pass is running.

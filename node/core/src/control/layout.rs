@@ -1,4 +1,4 @@
-//! Whether a plan fits the partition map, and the map after it.
+//! Validates a plan against the partition map, and computes the resulting map.
 
 use super::Refused;
 use crate::map::{BadMap, PartitionMap, Range};
@@ -89,7 +89,7 @@ pub(super) fn changed(
     next.transpose().or_else(|error| bad(error.to_string()))
 }
 
-/// The first release applies the same log entry, so the result must stay exactly as it is.
+/// Applies a plain split. The first release applies the same log entry, so the result must not change.
 fn split(map: &PartitionMap, plan: &Plan) -> Result<Option<PartitionMap>, Refused> {
     let present = map.range_of(plan.from);
     if present.from == plan.from && present.epoch >= plan.target_epoch {

@@ -50,7 +50,7 @@ fn report(term: u64, phase: Phase) -> Command {
 }
 
 #[test]
-fn the_first_map_stays() {
+fn second_initialise_is_ignored() {
     let mut state = with_map();
     let other = PartitionMap::even(&[(name("x"), HomePlacement::PerDatabase)]).unwrap();
     assert_eq!(state.apply(Command::Initialise(other.clone())), Response::Done);
@@ -60,7 +60,7 @@ fn the_first_map_stays() {
 }
 
 #[test]
-fn starting_twice_is_starting_once_and_one_at_a_time() {
+fn start_is_idempotent_and_exclusive() {
     let mut state = with_map();
     assert_eq!(state.apply(Command::Start(plan("a").into())), Response::Done);
     assert_eq!(state.apply(Command::Start(plan("a").into())), Response::Done);
@@ -152,7 +152,7 @@ fn publishing_changes_the_map_once() {
 }
 
 #[test]
-fn old_terms_and_wakened_endings_are_refused() {
+fn stale_terms_and_reports_after_the_end_are_refused() {
     let mut state = with_map();
     state.apply(Command::Start(plan("a").into()));
     assert_eq!(state.apply(report(5, Phase::Copying)), Response::Done);
@@ -168,7 +168,7 @@ fn old_terms_and_wakened_endings_are_refused() {
 }
 
 #[test]
-fn cancelling_has_an_end() {
+fn late_cancellation_is_refused() {
     let mut state = with_map();
     state.apply(Command::Start(plan("a").into()));
     let cancel = || Command::Cancel(OperationId("a".to_owned()));
@@ -185,7 +185,7 @@ fn cancelling_has_an_end() {
 }
 
 #[test]
-fn survives_serialisation_and_forgets_the_oldest() {
+fn state_round_trips_and_evicts_the_oldest_repartitions() {
     let mut state = with_map();
     for number in 0..(MAX_FINISHED + 5) {
         let plan = plan(&format!("op-{number}"));

@@ -25,7 +25,7 @@ pub struct Reaction {
     pub timestamp_ns: i64,
     /// The entry's body.
     pub body: Bytes,
-    /// The entry's place. Older rows lack it, so the store appends it to the encoded annotations.
+    /// The entry's sequence number. Older rows lack it, so the store appends it to the encoded annotations.
     #[serde(skip)]
     pub seq: Option<Seq>,
 }
@@ -46,7 +46,7 @@ pub struct Annotations {
 }
 
 impl Annotations {
-    /// Records an edit entry. Returns the place of the edit that is now replaced, which may be this one.
+    /// Records an edit entry. Returns the `seq` of the superseded edit, which may be this one.
     pub fn edit(&mut self, entry: &Entry) -> Option<Seq> {
         let (mid, id, before) = (entry.mid(), entry.key, self.latest_edit());
         self.edits.insert(EventRef { mid, id }, entry.seq);
@@ -56,7 +56,7 @@ impl Annotations {
             .find(|seq| Some(*seq) != self.latest_edit())
     }
 
-    /// Records a reaction entry, unless its sender has a later one. Returns the place of the earlier of the two.
+    /// Records a reaction entry, unless its sender has a later one. Returns the `seq` of the earlier of the two.
     pub fn react(&mut self, entry: &Entry) -> Option<Seq> {
         let known = self.reactions.get(&entry.sender);
         let other = known.and_then(Reaction::place);
@@ -74,14 +74,14 @@ impl Annotations {
         other.filter(|other| *other != entry.seq)
     }
 
-    /// Returns the place of the entry that holds the current content, if the message was edited.
+    /// Returns the `seq` of the entry that holds the current content, if the message was edited.
     #[must_use]
     pub fn latest_edit(&self) -> Option<Seq> {
         self.edits.values().next_back().copied()
     }
 
-    /// Returns the places of all edits and current reactions in order. One that reached two data centres has two `mid`s but
-    /// one place.
+    /// Returns the `seq`s of all edits and current reactions, in order. One that was sent to two data centres has two
+    /// `mid`s but one `seq`.
     #[must_use]
     pub fn places(&self) -> Vec<Seq> {
         let reactions = self.reactions.values().filter_map(Reaction::place);

@@ -1,4 +1,4 @@
-//! What the home hands to the store, and what it gets back.
+//! The batches that the home passes to the store, and their results.
 
 use std::sync::Arc;
 
@@ -10,89 +10,89 @@ use crate::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
 /// Submissions to one conversation that are decided together, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConversationBatch {
-    /// The conversation.
     pub conversation: ConversationId,
-    /// The version the home believes in; another one in the database is a conflict.
+    /// The version that the home expects. A different version in the database is a conflict.
     pub expected_version: Version,
-    /// Epoch of the range the home believes in, for the fence.
+    /// The epoch of the range in the home's map. The fence checks it.
     pub epoch: Epoch,
-    /// Most members a room may have.
+    /// The maximum number of members of a room.
     pub room_members_max: u32,
     /// The same limit for an encrypted room.
     pub encrypted_members_max: u32,
-    /// In the order in which they are to be numbered.
+    /// The submissions, in the order in which they are numbered.
     pub submissions: Vec<Arc<Submission>>,
 }
 
-/// What becomes of one submission.
+/// The decision about one submission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
     /// Insert this entry.
     Store {
-        /// What to insert, and to deliver after the commit.
+        /// The entry to insert, and to deliver after the commit.
         entry: Arc<Entry>,
-        /// Told to the caller although something was stored (4117).
+        /// An error that is returned to the sender although the entry is stored (4117).
         refusal: Option<Refusal>,
         /// Whether this entry made the two accounts friends.
         becomes_friends: bool,
-        /// The place of the message that becomes a tombstone with it.
+        /// The `seq` of the message that this entry turns into a tombstone.
         erases: Option<Seq>,
-        /// The places of the edits and reactions that become tombstones: those of that message, or the one that this entry replaces.
+        /// The `seq`s of the edits and reactions that become tombstones: those of the erased message, or the one that
+        /// this entry replaces.
         erases_edits: Vec<Seq>,
-        /// Who came into a room with it, or went.
+        /// The account that joined or left the room with this entry.
         moves: Option<RoomMove>,
     },
-    /// It is stored already: by an earlier attempt, or the client sent it again under its own id.
+    /// A duplicate: an earlier attempt stored it, or the client resent it with the same client ID.
     Known(KnownEntry),
-    /// Not allowed.
+    /// The operation is not allowed.
     Refuse(Refusal),
 }
 
-/// What a fence said instead of letting a transaction pass. Nothing was written for the conversation.
+/// Why a fence rejected a transaction. Nothing was written for the conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FenceRefusal {
-    /// A cut-over is under way; ask again shortly.
+    /// A cutover is in progress. Retry shortly.
     Closing,
-    /// The range went to another database; the newer map is needed.
+    /// The range has moved to another database. The node needs the newer map.
     Moved {
-        /// Which has it now.
+        /// The database that holds the range.
         to: DatabaseName,
-        /// Its epoch there.
+        /// The range's epoch in that database.
         epoch: Epoch,
     },
-    /// Range or epoch differ from what the node believes, or the range is not open here (yet).
+    /// The range or epoch differs from the node's map, or the range is not open in this database.
     Stale,
 }
 
-/// What became of one conversation of a batch.
+/// The outcome for one conversation of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConversationOutcome {
     /// Decided and committed.
     Done {
         /// One per submission.
         verdicts: Vec<Verdict>,
-        /// The version after it.
+        /// The conversation's version after the commit.
         version: Version,
         /// The cursors of its accounts, read in the transaction.
         cursors: Vec<MemberCursor>,
     },
     /// Another home has changed the conversation; nothing was written.
     Conflict {
-        /// Per submission the stored entry, if it is there all the same.
+        /// For each submission, the stored entry if it exists despite the conflict.
         known: Vec<Option<KnownEntry>>,
     },
     /// The fence refused; nothing was written.
     Fenced(FenceRefusal),
 }
 
-/// What became of a whole transaction.
+/// The outcome of a whole transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BatchResult {
     /// It committed; one outcome per conversation, in the order of the batch.
     Committed(Vec<ConversationOutcome>),
-    /// It certainly changed nothing (deadlock, no connection, refused by the server). It may be tried again.
+    /// It certainly changed nothing (deadlock, no connection, rejected by the server) and can be retried.
     Failed,
-    /// It may or may not have committed. Nothing may be said to anybody before that is settled, by running the
-    /// same batch with the same expected versions again.
+    /// It may or may not have committed. No result may be reported until that is resolved, by running the same batch
+    /// again with the same expected versions.
     Unknown,
 }

@@ -1,4 +1,4 @@
-//! What a conversation consists of: numbered entries, as they are stored and delivered.
+//! The numbered entries of a conversation, as they are stored and delivered.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -6,47 +6,47 @@ use serde::{Deserialize, Serialize};
 use super::Submission;
 use crate::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq};
 
-/// What kind of thing an entry is.
+/// The type of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum EntryKind {
-    /// Shown in history.
+    /// A direct message; shown in history.
     Message,
-    /// "Somebody wants to be your friend" (tim bnType 4).
+    /// Notice of a friend request (tim bnType 4).
     FriendRequest,
-    /// "You are friends now" (tim bnType 5), told to both: one generation of clients learns only so that it has a friend.
+    /// Notice of a new friendship (tim bnType 5). Both accounts receive it, because one generation of clients has no
+    /// other way to learn of a new friend.
     FriendAccepted,
-    /// What was here has been revoked or burnt; no body. It keeps its place, so that a gap means loss and nothing
-    /// else.
+    /// A revoked or burnt entry, without a body. It keeps its `seq`, so that a gap always means loss.
     Tombstone,
     /// Like a message, but not in history.
     Application,
-    /// "You are not friends any more" (tim bnType 6).
+    /// Notice of an ended friendship (tim bnType 6).
     FriendRemoved,
-    /// "You are blocked" (tim bnType 7), told to those who had nothing to do with the account before.
+    /// Notice of a block (tim bnType 7). It is sent only if the accounts had no relation before.
     AccountBlocked,
-    /// A change that nobody is told; it keeps its place, and a retry of it is recognised.
+    /// A silent change. It takes a `seq`, so that a retry is recognised.
     Unannounced,
-    /// "That message was taken back" (tim odType 2).
+    /// The revocation of a message (tim odType 2).
     Revoke,
-    /// "That message was read and burnt" (tim odType 3).
+    /// The burning of a message after it was read (tim odType 3).
     Burn,
     /// A message in a room; shown in history.
     RoomMessage,
-    /// "That message was taken back" in a room.
+    /// The revocation of a message in a room.
     RoomRevoke,
-    /// "Somebody wants to join" (tim bnType 9), told to those who may let in.
+    /// Notice of a join request (tim bnType 9), sent to the room's leaders.
     RoomApplied,
-    /// "You are in" (tim bnType 10), told to who asked for it.
+    /// Notice of admission (tim bnType 10), sent to an account that asked to join.
     RoomPassed,
-    /// "You are not let in" (tim bnType 11).
+    /// Notice of a rejected join request (tim bnType 11).
     RoomRefused,
-    /// "You were taken in" (tim bnType 12), told to who had not asked.
+    /// Notice of being added to a room without having asked (tim bnType 12).
     RoomPulled,
-    /// "You are removed" (tim bnType 13).
+    /// Notice of removal from a room (tim bnType 13).
     RoomKicked,
-    /// "You are friends" (tim bnType 5) once more, told to the other side alone: its sender asked although they were.
+    /// A repeated friendship notice (tim bnType 5), sent only to the peer when a friend sends another friend request.
     FriendRepeated,
-    /// What the system tells one account; not in history.
+    /// A system message to one account; not in history.
     System,
     /// New content for a message; see [`Annotations`](super::Annotations).
     Edit,
@@ -94,13 +94,14 @@ impl EntryKind {
         Self::CODES.into_iter().map(|(kind, _)| kind)
     }
 
-    /// Whether it takes permission to send, or stands for a message that took it. Outsiders can cause the other kinds.
+    /// Returns whether sending it needs permission, or it refers to a message that did. Outsiders can cause the other
+    /// kinds.
     #[must_use]
     pub fn is_by_participant(self) -> bool {
         self.has_content() && self.notice_type().is_none()
     }
 
-    /// tim's `bnType` of a notice.
+    /// Returns tim's `bnType` if it is a notice.
     #[must_use]
     pub fn notice_type(self) -> Option<i32> {
         match self {
@@ -130,13 +131,13 @@ impl EntryKind {
         }
     }
 
-    /// Whether there is something of it to write to a client at all.
+    /// Returns whether it has anything to deliver to a client.
     #[must_use]
     pub fn has_content(self) -> bool {
         !matches!(self, Self::Tombstone | Self::Unannounced)
     }
 
-    /// Whether it is shown in history and may be taken back.
+    /// Returns whether it is shown in history and can be revoked.
     #[must_use]
     pub fn is_message(self) -> bool {
         matches!(self, Self::Message | Self::RoomMessage)
@@ -151,8 +152,8 @@ impl EntryKind {
         )
     }
 
-    /// Whether nobody in a room is shown it but the account that came or went with it, or those who lead, who are told of
-    /// applications; see [`QuietRuns`](super::QuietRuns).
+    /// Returns whether a room shows it at most to the account that it concerns, or to the leaders in the case of a join
+    /// request; see [`QuietRuns`](super::QuietRuns).
     #[must_use]
     pub fn is_quiet_in_room(self) -> bool {
         matches!(
@@ -166,7 +167,7 @@ impl EntryKind {
         )
     }
 
-    /// Whether it is shown to its sender like to everybody else, and confirmed by it: so it is in rooms.
+    /// Returns whether it belongs to a room, where the sender receives and acknowledges an entry like any other member.
     #[must_use]
     pub fn is_of_room(self) -> bool {
         match self {
@@ -197,7 +198,7 @@ impl EntryKind {
         }
     }
 
-    /// The number under which the kind is stored.
+    /// Returns the number under which the kind is stored.
     #[must_use]
     pub fn to_code(self) -> i16 {
         Self::CODES
@@ -206,7 +207,7 @@ impl EntryKind {
             .map_or(0, |(_, code)| code)
     }
 
-    /// The kind stored under a number; `None` for one this version does not know.
+    /// Returns the kind stored under a number, or `None` if this version does not know it.
     #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {
         Self::CODES
@@ -219,25 +220,23 @@ impl EntryKind {
 /// One numbered entry of a conversation, as stored and as delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its place in this data centre's log.
+    /// The position in this data centre's log.
     pub seq: Seq,
     /// Set if the entry is an event; see [`Self::mid`].
     pub mid: Option<Mid>,
-    /// What it is.
     pub kind: EntryKind,
-    /// Its identity.
     pub key: MessageKey,
-    /// Who caused it.
+    /// The account that caused it.
     pub sender: AccountId,
-    /// With which class of device.
+    /// The class of the sending device.
     pub sender_class: DeviceClass,
-    /// The id the client gave.
+    /// The ID that the client chose.
     pub client_id: Option<i64>,
-    /// Unix nanoseconds; increases with every entry of a conversation, so that what is sorted by it stays in order.
+    /// Unix nanoseconds. It increases with every entry of a conversation, so sorting by it keeps the order.
     pub timestamp_ns: i64,
-    /// Who alone is told, in a room; empty where the kind says it.
+    /// The only recipients of a room notice. Empty if the kind determines the recipients.
     pub audience: Vec<AccountId>,
-    /// Opaque here; empty for a tombstone.
+    /// Opaque to this crate; empty for a tombstone.
     pub body: Bytes,
 }
 
@@ -248,13 +247,13 @@ impl Entry {
         self.mid.unwrap_or(self.seq.into())
     }
 
-    /// tim's `id`: the client's own if it gave one, else derived from the key.
+    /// Returns tim's `id`: the client's ID if it chose one, otherwise derived from the key.
     #[must_use]
     pub fn wire_id(&self) -> i64 {
         self.client_id.unwrap_or_else(|| self.key.wire_id())
     }
 
-    /// What is left of it when its content has been taken away.
+    /// Returns the entry as a tombstone.
     #[must_use]
     pub fn erased(&self) -> Self {
         Self {
@@ -264,8 +263,8 @@ impl Entry {
         }
     }
 
-    /// Whether a session of `account` is shown this entry. What is not shown still counts as handed on and
-    /// confirmed: it only keeps the numbers without gap.
+    /// Returns whether sessions of `account` receive this entry. A hidden entry still counts as delivered and
+    /// acknowledged, so that the sequence has no gaps.
     #[must_use]
     pub fn shown_to(&self, account: &AccountId) -> bool {
         match self.kind {
@@ -296,31 +295,25 @@ impl Entry {
     }
 }
 
-/// What decisions need of a stored entry, found under the lock.
+/// The fields of a stored entry that decisions need, read under the lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownEntry {
-    /// Key of the stored entry.
     pub key: MessageKey,
-    /// Its sender.
     pub sender: AccountId,
-    /// Its client id.
     pub client_id: Option<i64>,
-    /// Its content hash.
     pub content_hash: ContentHash,
-    /// Its place.
     pub seq: Seq,
     /// See [`Entry::mid`].
     pub mid: Option<Mid>,
-    /// What it is.
     pub kind: EntryKind,
     /// Its timestamp in Unix nanoseconds.
     pub timestamp_ns: i64,
-    /// Who alone is told of it.
+    /// See [`Entry::audience`].
     pub audience: Vec<AccountId>,
 }
 
 impl KnownEntry {
-    /// What of a stored entry decides whether a submission is it; the hash is stored beside the entry.
+    /// Extracts the fields that identify a duplicate. The content hash is stored beside the entry.
     #[must_use]
     pub fn of(entry: &Entry, content_hash: ContentHash) -> Self {
         Self {
@@ -352,7 +345,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_kind_has_a_number_of_its_own() {
+    fn entry_kind_codes_are_unique() {
         let codes: BTreeSet<i16> = EntryKind::CODES.iter().map(|(_, code)| *code).collect();
         assert_eq!(codes.len(), EntryKind::CODES.len());
         for (kind, code) in EntryKind::CODES {

@@ -1,12 +1,12 @@
-//! What is left in conversations of an account that is deleted: the pure rules, which the store carries out.
+//! Rules for removing a deleted account from its conversations. The store applies them.
 //!
-//! | in a conversation | becomes |
+//! | In a conversation | Result |
 //! |---|---|
-//! | what the account has sent, including edits and reactions | a tombstone that names nobody, unless its messages are to stay |
-//! | what was for the account alone (notices, answers to its applications) | a tombstone that names nobody |
-//! | what was for the account and others | stays, for the others |
-//! | what others have sent | stays theirs |
-//! | its rank in a room | goes: a room that it founded has another founder, or has ended |
+//! | Entries that the account sent, including edits and reactions | Anonymous tombstones, unless its messages are kept |
+//! | Entries for the account alone (notices, responses to its join requests) | Tombstones |
+//! | Entries for the account and others | Kept for the others |
+//! | Messages that others sent | Kept |
+//! | Its rank in a room | Removed. A room that it founded gets a new founder or is cancelled. |
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,18 +14,18 @@ use serde::{Deserialize, Serialize};
 use crate::conversation::{Entry, EntryKind, Room, RoomMember};
 use crate::id::{AccountId, Seq};
 
-/// What becomes of the messages that a deleted account has sent.
+/// What happens to the messages that a deleted account sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SentMessages {
-    /// They stay readable for those they were sent to, with the account's id as their sender.
+    /// They stay readable for their recipients, with the account's ID as the sender.
     Kept,
-    /// Their content and who sent them goes; their places stay, so that a gap means loss and nothing else.
+    /// Their content and sender are removed. They keep their `seq`s, so that a gap always means loss.
     Erased,
 }
 
 impl Entry {
-    /// The entry without a deleted account; nothing when it has nothing to do with it. `is_room` says in what it stands:
-    /// a notice between two accounts is for whoever has not caused it.
+    /// Returns the entry without a deleted account, or `None` if nothing changes. In a direct conversation (`is_room`
+    /// is false), a notice is addressed to the account that did not cause it.
     #[must_use]
     pub fn without_account(&self, account: &AccountId, sent: SentMessages, is_room: bool) -> Option<Self> {
         if self.sender == *account {
@@ -39,7 +39,7 @@ impl Entry {
         (was_told && self.kind != EntryKind::Tombstone).then(|| self.erased())
     }
 
-    /// What is left where nobody is to be found any more.
+    /// Returns a tombstone that names no account.
     fn nobodys(&self) -> Self {
         Self {
             sender: AccountId::system(),
@@ -57,7 +57,7 @@ impl Entry {
         if left.audience.len() == self.audience.len() {
             return None;
         }
-        // Nobody is left who could be told; an empty audience must not become everybody.
+        // No recipient is left, and an empty audience must not come to mean all members.
         if left.audience.is_empty() {
             left = left.erased();
         }
@@ -75,7 +75,7 @@ impl EntryKind {
         )
     }
 
-    /// Whether somebody has written it for others to read.
+    /// Returns whether a user wrote it, as opposed to a notice or a silent entry.
     fn is_of_people(self) -> bool {
         match self {
             Self::Message
@@ -107,8 +107,8 @@ impl EntryKind {
 }
 
 impl Room {
-    /// The room without a deleted account. `was_member` says whether it took part, `head` is the room's newest entry.
-    /// What it founded goes to `successor`, and has ended where there is nobody.
+    /// Returns the room without a deleted account. `head` is the room's newest entry. If the account was the founder,
+    /// the room passes to `successor`, or is cancelled if there is none.
     #[must_use]
     pub fn without_account(
         &self,
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_sent_names_nobody_any_more() {
+    fn sent_entries_become_anonymous_tombstones() {
         let left = entry(EntryKind::Message, "alice", &[])
             .without_account(&account("alice"), SentMessages::Erased, false)
             .unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_may_stay_and_notices_do_not() {
+    fn messages_can_be_kept_but_notices_are_erased() {
         let left =
             |kind| entry(kind, "alice", &[]).without_account(&account("alice"), SentMessages::Kept, false);
         assert_eq!(left(EntryKind::Message), None);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_said_to_it_stays_theirs_and_what_was_told_it_alone_goes() {
+    fn received_messages_stay_and_received_notices_are_erased() {
         let left =
             |kind| entry(kind, "bob", &[]).without_account(&account("alice"), SentMessages::Erased, false);
         assert_eq!(left(EntryKind::Message), None);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn who_else_is_told_in_a_room_still_is() {
+    fn room_notice_keeps_its_other_recipients() {
         let left = |audience: &[&str]| {
             entry(EntryKind::RoomApplied, "bob", audience).without_account(
                 &account("alice"),
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(left(&["carol"]), None);
         assert_eq!(left(&["alice", "carol"]).unwrap().audience, [account("carol")]);
         assert_eq!(left(&["alice"]).unwrap().kind, EntryKind::Tombstone);
-        // A message is for everybody, whoever that is.
+        // A message has no audience to change.
         let said = entry(EntryKind::RoomMessage, "bob", &[]);
         assert_eq!(
             said.without_account(&account("alice"), SentMessages::Erased, true),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_that_it_founded_goes_on_under_another_or_ends() {
+    fn founded_room_passes_to_a_successor_or_is_cancelled() {
         let alice = account("alice");
         let bob = account("bob");
         let handed = room("alice", &["bob"]).without_account(&alice, true, Some(&bob), Seq(7));

@@ -1,4 +1,4 @@
-//! The decision: ids first, then rights, then numbers.
+//! Decides a batch: detects duplicates, checks permissions, and then assigns sequence numbers.
 
 mod keys;
 mod merge;
@@ -20,36 +20,36 @@ use crate::id::{AccountId, Mid, Seq};
 pub use signed::Proposal;
 use target::Target;
 
-/// What a transaction has to do for one conversation.
+/// The writes that a transaction must make for one conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// The version is the expected one.
     Apply {
         /// One per submission, in order.
         verdicts: Vec<Verdict>,
-        /// The row after it.
+        /// The conversation's new row.
         state: ConversationState,
-        /// The rows of accounts in a room that are different now.
+        /// The room member rows that have changed.
         members: Vec<RoomMember>,
         /// The events among the new entries, in order; none without replication.
         events: Vec<EventRecord>,
-        /// The annotations that have changed, by the place of their message. `None` deletes the row.
+        /// The annotations that have changed, by the `seq` of their message. `None` deletes the row.
         annotations: Vec<(Seq, Option<Annotations>)>,
-        /// Whether anything is to be written. The version was raised exactly then.
+        /// Whether there is anything to write. The version was raised if and only if this is set.
         changed: bool,
     },
-    /// The version is another one: nothing is written. What is there all the same is told, so that an unknown
-    /// outcome can be settled.
+    /// The version is not the expected one, so nothing is written. Entries that are already stored are reported, so
+    /// that an unknown outcome can be resolved.
     Conflict {
-        /// Per submission the stored entry, if there is one.
+        /// For each submission, the stored entry if there is one.
         known: Vec<Option<KnownEntry>>,
     },
 }
 
-/// What was read under the lock of a conversation.
+/// The rows that were read under a conversation's lock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Found<'a> {
-    /// The stored entries that any of the submissions might be.
+    /// The stored entries that the submissions may duplicate.
     pub known: &'a [KnownEntry],
     /// The entries that submissions erase, edit or react to.
     pub targets: &'a [KnownEntry],
@@ -63,12 +63,11 @@ pub struct Found<'a> {
     pub reports_unchanged: bool,
 }
 
-/// Decides a batch against the locked state of its conversation and what else was found under the lock; `now_ns` is the
-/// wall clock in Unix nanoseconds.
+/// Decides a batch against the locked state of its conversation. `now_ns` is the wall clock in Unix nanoseconds.
 ///
-/// In this order, per submission: is it stored already (by key, then by the client's own id and content)? Is it
-/// allowed? Only then it gets a number. A refusal of something that was sent before (`attempt` > 1) raises the
-/// version: the attempt before may still be on its way to the database and must not commit after "no" was said.
+/// Each submission is first checked for a duplicate (by key, then by client ID and content), then authorised, and only
+/// then numbered. Refusing a retry (`attempt` > 1) raises the version: the earlier attempt may still be in flight, and
+/// must not commit after the refusal has been reported.
 #[must_use]
 pub fn decide(
     state: &ConversationState,
@@ -160,10 +159,10 @@ fn rows_by_account(members: &[RoomMember]) -> BTreeMap<AccountId, RoomMember> {
     by_account.collect()
 }
 
-/// Whether `sender` may write to `peer` in their conversation.
+/// Checks that `sender` may send to `peer` in their direct conversation.
 ///
 /// # Errors
-/// The reason why not.
+/// [`Refusal::NotFriends`].
 pub fn may_send(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<(), Refusal> {
     if sender != peer && relations.are_friends() {
         Ok(())
@@ -172,10 +171,10 @@ pub fn may_send(relations: Relations, sender: &AccountId, peer: &AccountId) -> R
     }
 }
 
-/// [`may_send`] over a conversation's state, for what is relayed and not stored (tim odType 5).
+/// Applies [`may_send`] to a conversation's state, for messages that are relayed without being stored (tim odType 5).
 ///
 /// # Errors
-/// The reason why not.
+/// [`Refusal::NotFriends`].
 pub fn may_send_between(
     state: &ConversationState,
     sender: &AccountId,
@@ -184,8 +183,8 @@ pub fn may_send_between(
     may_send(state.relations, sender, peer)
 }
 
-/// Whether `sender` may write to `peer` although they need not be friends, because of a room that both are in or because
-/// somebody else says who may: not to an account that has blocked it.
+/// Checks a message that is pre-authorised by a shared room or a messaging policy. It needs no friendship, but a block
+/// still applies.
 ///
 /// # Errors
 /// [`Refusal::Blocked`].
@@ -200,7 +199,7 @@ pub fn may_send_as_vouched(
     }
 }
 
-/// The stored entry that a submission is: by key, else by the client's id and content.
+/// Returns the stored entry that a submission duplicates: by key, or else by client ID and content.
 fn find<'a>(known: &'a [KnownEntry], submission: &Submission) -> Option<&'a KnownEntry> {
     known
         .iter()
@@ -214,16 +213,16 @@ pub struct Judge<'a> {
     state: ConversationState,
     changed: bool,
     known: &'a [KnownEntry],
-    /// Stored by this very batch; two attempts of one message may stand in it.
+    /// Entries stored by this batch, which may contain two attempts of one message.
     fresh: Vec<KnownEntry>,
     targets: &'a [KnownEntry],
-    /// Erased by this very batch.
+    /// Entries erased by this batch.
     erased: Vec<Seq>,
     /// The edit or reaction that the entry about to be stored replaces.
     replaced: Vec<Seq>,
     annotations: &'a [(Seq, Annotations)],
     changed_annotations: BTreeMap<Seq, Option<Annotations>>,
-    /// Rows of accounts of a room, as this batch has left them.
+    /// Room member rows, including the changes of this batch.
     members: BTreeMap<AccountId, RoomMember>,
     changed_members: BTreeMap<AccountId, RoomMember>,
     members_max: u32,
@@ -235,12 +234,12 @@ pub struct Judge<'a> {
     events: Vec<EventRecord>,
 }
 
-/// What an allowed operation amounts to.
+/// The effects of an allowed operation.
 struct Allowed {
     kind: EntryKind,
     relations: Relations,
     refusal: Option<Refusal>,
-    /// What it changes in a room.
+    /// The change to the room.
     step: Option<Step>,
     /// The message that it erases, edits or reacts to.
     target: Option<Target>,
@@ -323,7 +322,7 @@ impl Judge<'_> {
                 };
                 Ok(Allowed::of(kind, relations))
             }
-            // Who may speak for the system was decided before.
+            // The caller has already authorised system messages.
             Operation::System => Ok(Allowed::of(EntryKind::System, relations)),
             Operation::AddFriend => add_friend(relations, sender, peer),
             Operation::RemoveFriend => remove_friend(relations, (sender, peer), submission.vouched),
@@ -407,7 +406,7 @@ impl Judge<'_> {
             timestamp_ns: mid.map_or(local_ns, Mid::timestamp_ns),
             audience: step.map(|step| step.audience.clone()).unwrap_or_default(),
             body: match (submission.operation, kind) {
-                // How a room was changed is in the room; of the entry the place is enough.
+                // The room's row holds the change, so the entry needs only its `seq`.
                 (Operation::Room(_) | Operation::AddFriend | Operation::Pin, EntryKind::Unannounced) => {
                     Bytes::new()
                 }
@@ -456,7 +455,7 @@ impl Judge<'_> {
     }
 }
 
-/// The rules of adding a friend (specification of the wire, section 12, rtype 4).
+/// Decides a friend request (wire specification, section 12, rtype 4).
 fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<Allowed, Refusal> {
     if sender == peer {
         return Err(Refusal::OwnAccount);
@@ -474,8 +473,9 @@ fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Res
     }
 }
 
-/// The rules of removing (section 12, rtype 6): both sides' friendship ends and the sender's own block; a block of the
-/// other side stays, and nothing is told to somebody who has blocked the sender, or if the removal `is_silent`.
+/// Decides a friend removal (section 12, rtype 6). It ends the friendship on both sides and lifts the sender's block;
+/// the peer's block stays. The peer gets no notice if it has blocked the sender, or if `is_silent` is set and the peer
+/// had not added the sender.
 fn remove_friend(
     relations: Relations,
     (sender, peer): (&AccountId, &AccountId),
@@ -496,8 +496,8 @@ fn remove_friend(
     })
 }
 
-/// The rules of blocking (section 12, rtype 7): friendship ends on both sides; only who had nothing to do with the
-/// sender before is told, unless the block `is_silent`.
+/// Decides a block (section 12, rtype 7). It ends the friendship on both sides. The peer gets a notice only if the
+/// accounts had no relation before and `is_silent` is not set.
 fn block_account(
     relations: Relations,
     (sender, peer): (&AccountId, &AccountId),

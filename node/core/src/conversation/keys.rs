@@ -54,7 +54,7 @@ pub enum KeyOperation {
 }
 
 impl Operation {
-    /// Returns what it does to the conversation's keys, if anything.
+    /// Returns the operation's effect on the conversation's keys, if any.
     #[must_use]
     pub fn on_keys(self) -> Option<KeyOperation> {
         match self {

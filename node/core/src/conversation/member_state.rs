@@ -11,7 +11,6 @@ use crate::id::{Mid, Seq};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Flag {
     changed_ms: i64,
-    /// The value.
     pub is_set: bool,
 }
 
@@ -24,7 +23,8 @@ impl Flag {
     }
 }
 
-/// The messages up to a `mid` that had arrived where it was named. The others are not included, although they sort before it.
+/// The messages up to a `mid` that had arrived in the data centre where that `mid` was chosen. Late arrivals are
+/// excluded, although they sort before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prefix {
     end: Mid,
@@ -51,7 +51,7 @@ impl Prefix {
         self.end.as_seq().is_none().then_some(&self.events)
     }
 
-    /// Returns up to where the entries that are older than replication are included.
+    /// Returns the last included `seq` among the entries that predate replication.
     #[must_use]
     pub fn last_seq(&self) -> Seq {
         Seq(self.end.0)
@@ -68,7 +68,7 @@ impl Prefix {
     }
 }
 
-/// The state. It is stored and sent as [`Self::encode`] writes it.
+/// An account's private state in a conversation. It is stored and sent in the format of [`Self::encode`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemberState {
     /// The newest message that the account has read. It never goes back.

@@ -1,9 +1,9 @@
-//! Why something is not allowed, and how clients are told.
+//! Reasons for refusing an operation, and their wire codes.
 
 use serde::{Deserialize, Serialize};
 
-/// Why an operation is not allowed. Nothing of it is stored, except [`Refusal::AlreadyFriends`], which repeats the
-/// notice to the other side.
+/// Why an operation is not allowed. Nothing is stored, except for [`Refusal::AlreadyFriends`], which repeats the notice
+/// to the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// Sender and receiver are not mutual friends.
@@ -15,49 +15,50 @@ pub enum Refusal {
     /// An account cannot befriend itself.
     #[error("an account cannot be its own friend")]
     OwnAccount,
-    /// They are friends already.
+    /// The accounts are already friends.
     #[error("they are friends already")]
     AlreadyFriends,
-    /// There is nothing between the two that could end.
+    /// The accounts have no relation to end.
     #[error("there is no relation to the account")]
     NotRelated,
-    /// There is no message in that place of the conversation, or not any more.
+    /// The target message does not exist or has been erased.
     #[error("there is no such message")]
     NoSuchMessage,
     /// Only its sender may edit a message, only its sender or a room manager may revoke it, and only its receiver may burn it.
     #[error("the account is not allowed to erase or edit this message")]
     NotTheirs,
-    /// The account does not take part in the room.
+    /// The account is not a member of the room.
     #[error("the account is not a member of the room")]
     NotAMember,
-    /// Others may do that in the room: its managers, its founder, or whoever is of higher rank.
+    /// The account's rank in the room is too low.
     #[error("the account may not do that in the room")]
     NotAllowed,
-    /// The account takes part in the room already.
+    /// The account is already a member of the room.
     #[error("the account is a member of the room already")]
     AlreadyMember,
-    /// The room has ended.
+    /// The room has been cancelled.
     #[error("the room has been cancelled")]
     Cancelled,
     /// There is no such room.
     #[error("there is no such room")]
     NoSuchRoom,
-    /// The account has not applied to the room, or is not in it.
+    /// The account has no join request or membership in the room.
     #[error("the account has no membership or join request in the room")]
     NothingPending,
-    /// The account is something else to the room than an applicant.
+    /// The account has a relation to the room, but no pending join request.
     #[error("the account has not requested to join the room")]
     OtherwiseRelated,
-    /// The room has as many members as it may.
+    /// The room has reached its member limit.
     #[error("the room is full")]
     RoomFull,
-    /// A private room has banned the account. Apart from [`Refusal::Blocked`] as clients get another number of answers.
+    /// A private room has banned the account. It is separate from [`Refusal::Blocked`] because clients get a different
+    /// number of responses.
     #[error("the private room has banned the account")]
     BannedFromPrivate,
-    /// The account has applied to the private room in the same words a moment ago, and nobody has answered yet.
+    /// The account sent an identical join request within the last minute, and it is still pending.
     #[error("the account has just requested to join the room")]
     AlreadyApplied,
-    /// What is to be changed cannot be read or cannot be.
+    /// The request cannot be decoded or is invalid.
     #[error("invalid room settings")]
     Malformed,
     /// An event from another data centre depends on one that is not stored here.
@@ -69,7 +70,7 @@ pub enum Refusal {
     /// A manager or an administrator has muted the member.
     #[error("the account is muted in the room")]
     Muted,
-    /// The room takes no messages and no new members until it is reopened.
+    /// The room accepts no messages and no new members until it is reopened.
     #[error("the room is closed")]
     RoomClosed,
     /// The message has [`MAX_EDITS`](super::MAX_EDITS) edits, or reactions from [`MAX_REACTIONS`](super::MAX_REACTIONS) accounts.
@@ -114,7 +115,7 @@ pub enum Refusal {
     /// The request is allowed, but its result already holds. Clients see a success.
     #[error("the request changes nothing")]
     Unchanged,
-    /// The database has no space left. Unlike the others, it says nothing about the operation, which may succeed later.
+    /// The database has no space left. Unlike the other refusals it is transient: the operation may succeed later.
     #[error("the database's disk is full")]
     DiskFull,
     /// The account has no open invitation, or the link's creator no longer leads the room.
@@ -129,7 +130,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The code clients know (specification of the wire, section 7).
+    /// Returns the error code that clients receive (wire specification, section 7).
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {

@@ -1,23 +1,21 @@
-//! What two accounts are to each other, kept in their conversation's row as one byte.
+//! The friendship and blocks between two accounts, stored as one byte in their conversation's row.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::AccountId;
 
-/// What one side has done about the other.
+/// One side's relation to the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Relation {
-    /// Nothing.
     #[default]
     None,
-    /// Added the other as a friend.
+    /// Added the other side as a friend.
     Added,
-    /// Blocked the other.
     Blocked,
 }
 
 impl Relation {
-    /// Its part of a stored byte.
+    /// Encodes it as half of the stored byte.
     pub(super) fn to_nibble(self) -> u8 {
         match self {
             Self::None => 0,
@@ -26,7 +24,7 @@ impl Relation {
         }
     }
 
-    /// Reads [`Self::to_nibble`].
+    /// Decodes the result of [`Self::to_nibble`].
     pub(super) fn from_nibble(nibble: u8) -> Option<Self> {
         match nibble {
             0 => Some(Self::None),
@@ -37,17 +35,17 @@ impl Relation {
     }
 }
 
-/// Which of the two accounts of a direct conversation: the ids are compared bytewise.
+/// One of the two accounts of a direct conversation. Their IDs are compared bytewise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Side {
-    /// The one with the smaller id; the low nibble.
+    /// The account with the smaller ID; the low nibble.
     Smaller,
-    /// The one with the larger id; the high nibble.
+    /// The account with the larger ID; the high nibble.
     Larger,
 }
 
 impl Side {
-    /// The side of `account` against `peer`.
+    /// Returns the side of `account` in its conversation with `peer`.
     #[must_use]
     pub fn of(account: &AccountId, peer: &AccountId) -> Self {
         if account <= peer {
@@ -57,7 +55,7 @@ impl Side {
         }
     }
 
-    /// The other one.
+    /// Returns the opposite side.
     #[must_use]
     pub fn other(self) -> Self {
         match self {
@@ -67,7 +65,7 @@ impl Side {
     }
 }
 
-/// Both sides of a direct conversation; 0x11 in the byte form are friends.
+/// The relations of both sides of a direct conversation. Friends are stored as 0x11.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Relations {
     smaller: Relation,
@@ -81,7 +79,7 @@ impl Relations {
         larger: Relation::Added,
     };
 
-    /// What `side` has done.
+    /// Returns the relation of `side` to the other side.
     #[must_use]
     pub fn get(self, side: Side) -> Relation {
         match side {
@@ -90,7 +88,7 @@ impl Relations {
         }
     }
 
-    /// The relations after `side` did something.
+    /// Returns a copy with the relation of `side` replaced.
     #[must_use]
     pub fn with(mut self, side: Side, relation: Relation) -> Self {
         match side {
@@ -106,19 +104,19 @@ impl Relations {
         self == Self::FRIENDS
     }
 
-    /// Whether `side` has added the other one and waits for its answer.
+    /// Returns whether `side` has a pending friend request.
     #[must_use]
     pub fn waits(self, side: Side) -> bool {
         (self.get(side), self.get(side.other())) == (Relation::Added, Relation::None)
     }
 
-    /// The stored form: one nibble per side, the side with the larger id high; 1 added, 2 blocked.
+    /// Encodes one nibble per side, with the larger ID in the high nibble: 1 for added, 2 for blocked.
     #[must_use]
     pub fn to_byte(self) -> u8 {
         self.larger.to_nibble() << 4 | self.smaller.to_nibble()
     }
 
-    /// Reads the stored form; `None` for a byte that [`Self::to_byte`] never makes.
+    /// Decodes the result of [`Self::to_byte`]. Returns `None` for any other byte.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         Some(Self {

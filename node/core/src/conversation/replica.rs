@@ -61,15 +61,16 @@ pub struct Replica {
     /// Whether the conversation is between addresses, and so has only signed events. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub is_signed: bool,
-    /// The store appends it too.
+    /// Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub unsolicited: Unsolicited,
-    /// The events that have arrived. The store appends it too.
+    /// The events that have arrived. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub arrived: VersionVector,
 }
 
-/// What other clusters have added to a direct conversation of non-friends since its local user last acted in it.
+/// The events that other clusters have added to a direct conversation of non-friends since its local user last acted in
+/// it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unsolicited {
     /// The number of events.
@@ -100,7 +101,7 @@ impl Replica {
         self.heads[surplus..].to_vec()
     }
 
-    /// Makes `event` a head in place of its dependencies.
+    /// Adds `event` as a head, replacing its dependencies.
     pub(super) fn advance(&mut self, event: EventRef, deps: &[EventRef]) {
         self.heads.retain(|head| !deps.contains(head));
         let place = self.heads.partition_point(|head| *head < event);
@@ -112,13 +113,12 @@ impl Replica {
 /// A stored event, as found under the conversation's lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownEvent {
-    /// Its identity.
     pub event: EventRef,
     /// See [`EventRecord::content`].
     pub content: Seq,
 }
 
-/// What a decision needs in a cluster that replicates.
+/// The additional inputs of a decision in a cluster that replicates.
 #[derive(Debug, Clone, Copy)]
 pub struct Replication<'a> {
     /// This data centre.

@@ -1,7 +1,7 @@
-//! Rooms: what stands in a room's row and in the rows of the accounts that have to do with it.
+//! Rooms: the room's row, and one row per account that has a relation to it.
 //!
-//! A room is a conversation. Who takes part is judged under its lock, so that a change takes effect at once. An account
-//! sees the entries of its [`Windows`]: those stored while it took part, and notices that are meant for it alone.
+//! A room is a conversation. Membership is checked under its lock, so a change takes effect at once. An account sees
+//! the entries in its [`Windows`]: those stored while it was a member, and notices addressed to it.
 
 mod judge;
 mod moderation;
@@ -25,42 +25,42 @@ pub use quiet::{MAX_QUIET_RUNS, QuietRun, QuietRuns};
 pub use shown::Shown;
 pub use windows::{MAX_WINDOWS, Window, Windows};
 
-/// Most managers of a room, the founder not counted: each of them is told of every application.
+/// The maximum number of managers, excluding the founder. Each is notified of every join request.
 pub const MAX_MANAGERS: usize = 256;
 /// The largest encoded [`RoomProfile`].
 pub const MAX_PROFILE_BYTES: usize = 64 << 10;
 
-/// What a session asks of a room. The account that it concerns, if another than the caller, is [`Submission::peer`].
+/// An operation on a room. If it concerns an account other than the sender, that is [`Submission::peer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RoomOperation {
-    /// A message to everybody in it (tim msType 3, odType 1).
+    /// Sends a message to all members (tim msType 3, odType 1).
     Message,
     /// The sender revokes the message with this `mid` (odType 2): its own, or as a manager one of a lower rank.
     Revoke(Mid),
-    /// A new room (tim rtype 8); the body is a [`RoomCreation`]. Of the system: a mirror without members, which a room
-    /// that is there becomes, too.
+    /// Creates a room (tim rtype 8); the body is a [`RoomCreation`]. From the system, it creates an empty mirror or
+    /// turns an existing room into a mirror.
     Create,
-    /// To join an open room, to apply to a private one (rtype 9).
+    /// Joins an open room, or requests to join a private one (rtype 9).
     Join,
-    /// To turn down the application of an account (rtype 11).
+    /// Rejects an account's join request (rtype 11).
     Refuse,
-    /// To take an account in (rtype 12).
+    /// Adds an account (rtype 12).
     Pull,
-    /// To remove a member (rtype 13).
+    /// Removes a member (rtype 13).
     Kick,
-    /// To leave, and not to be pulled in again (rtype 14).
+    /// Leaves the room and blocks it, so that the sender cannot be added again (rtype 14).
     Block,
-    /// To remove an account and keep it out (rtype 15).
+    /// Removes an account and bans it (rtype 15).
     Ban,
-    /// To leave (rtype 16).
+    /// Leaves the room (rtype 16).
     Leave,
-    /// To end the room as its last member (rtype 17).
+    /// Cancels the room. The sender must be its founder and last member (rtype 17).
     Cancel,
-    /// To change what is said about the room (command 42, ntype 7); the body is a [`RoomChange`].
+    /// Changes the room's profile or leaders (command 42, ntype 7); the body is a [`RoomChange`].
     Modify,
-    /// The system takes an account into a mirror, see [`Room::is_mirror`]. No client can ask for it.
+    /// The system adds an account to a mirror; see [`Room::is_mirror`]. Clients cannot request it.
     Admit,
-    /// The system takes a member out of a mirror. No client can ask for it.
+    /// The system removes a member from a mirror. Clients cannot request it.
     Dismiss,
     /// The system replicates the room's leaders and whether it has ended, after an account deletion changed them.
     Restate,
@@ -70,7 +70,7 @@ pub enum RoomOperation {
     React(Mid),
     /// An administrator revokes the message with this `mid`. The sender is the message's author.
     Delete(Mid),
-    /// A message whose meaning applications agree on (odType 31 and above). It is not history.
+    /// An application-defined message (odType 31 and above). It is not in history.
     Application,
     /// A manager or the system mutes a member or lifts a mute; the body is a [`RoomMute`].
     Mute,
@@ -80,7 +80,7 @@ pub enum RoomOperation {
     Encrypt,
     /// See [`Operation::Rekey`].
     Rekey,
-    /// See [`Operation::Grants`]. Needs the right to send.
+    /// See [`Operation::Grants`]. Needs permission to send.
     Grants,
     /// The founder of an encrypted room stores its signed list; the body is a [`MemberList`](super::MemberList).
     MemberList,
@@ -99,25 +99,22 @@ pub enum RoomOperation {
     Unreact(Mid),
 }
 
-/// What is told about a room. All of it is free for applications; `None` is "not said".
+/// A room's descriptive fields, whose meaning is up to applications. `None` means unset.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomProfile {
-    /// What it is about.
     pub topic: Option<String>,
-    /// A picture.
     pub cover: Option<String>,
-    /// A label.
     pub label: Option<String>,
-    /// A number for applications.
+    /// An application-defined number.
     pub kind: Option<i64>,
-    /// Texts for applications.
+    /// Application-defined strings.
     pub extend: Option<BTreeMap<String, String>>,
-    /// Bytes for applications.
+    /// Application-defined byte strings.
     pub extra: Option<BTreeMap<String, Bytes>>,
 }
 
 impl RoomProfile {
-    /// What is given replaces what is there; the rest stays.
+    /// Returns the profile with the fields that are set in `given` replaced.
     #[must_use]
     pub fn changed_by(&self, given: &Self) -> Self {
         let given = given.clone();
@@ -132,59 +129,60 @@ impl RoomProfile {
     }
 }
 
-/// A room, as it stands beside its conversation.
+/// A room's row, stored beside its conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Room {
-    /// As clients address it.
+    /// The ID by which clients address it.
     pub id: RoomId,
-    /// Whoever wants to join must be let in.
+    /// Whether joining needs a leader's approval.
     pub private: bool,
-    /// Who may do everything. The system where that is nobody: of a mirror, and of a room that ended without its founder.
+    /// The account with the highest rank. It is the system account in a mirror, and in a room that was cancelled
+    /// because its founder was deleted.
     pub founder: AccountId,
-    /// Who else may let in, refuse, remove and ban; in order.
+    /// The other accounts that may admit, reject, remove and ban members; sorted.
     pub managers: Vec<AccountId>,
-    /// How many take part.
+    /// The number of members.
     pub members: u32,
-    /// Place of the entry with which somebody came or went last: entries behind it concern the present members.
+    /// The `seq` of the last join or leave. Later entries are for the current members.
     pub members_since: Seq,
-    /// Where entries are news to few; see [`Room::quiet_for`].
+    /// The runs of entries that most members can skip; see [`Room::quiet_for`].
     pub quiet: QuietRuns,
-    /// It has ended.
+    /// Whether the room has been cancelled.
     pub cancelled: bool,
-    /// When it was made, in Unix nanoseconds.
+    /// The creation time in Unix nanoseconds.
     pub created_ns: i64,
-    /// What is told about it.
     pub profile: RoomProfile,
     /// Its moderation settings. Older rows lack them, so the store appends them to the encoded room.
     #[serde(skip)]
     pub settings: RoomSettings,
 }
 
-/// What an account may do in a room.
+/// An account's permission level in a room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// Talk, if it is a member.
+    /// May send, if it is a member.
     Plain,
-    /// Let in, refuse, remove and ban.
+    /// May also admit, reject, remove and ban members.
     Manager,
-    /// All of it, managers included.
+    /// May also appoint, remove and ban managers.
     Founder,
 }
 
 impl Room {
-    /// Whether who is in it is said elsewhere: then the system alone changes that, and nobody leads.
+    /// Returns whether the room mirrors an external member list. Only the system changes a mirror's members, and it has
+    /// no leaders.
     #[must_use]
     pub fn is_mirror(&self) -> bool {
         self.founder == AccountId::system() && !self.cancelled
     }
 
-    /// Who leads it with the highest rank, if anybody does.
+    /// Returns the founder, unless that is a reserved account.
     #[must_use]
     pub fn founder(&self) -> Option<&AccountId> {
         Some(&self.founder).filter(|founder| !founder.is_reserved())
     }
 
-    /// What an account may do.
+    /// Returns an account's rank.
     #[must_use]
     pub fn rank(&self, account: &AccountId) -> Rank {
         if self.founder == *account {
@@ -196,8 +194,8 @@ impl Room {
         }
     }
 
-    /// Which entries are news to others only, apart from those at the edges of the account's windows. Who leads is told of
-    /// applications, and so reads everything.
+    /// Returns the runs of entries that an account can skip, except at the edges of its windows. Leaders receive join
+    /// requests, so they skip nothing.
     #[must_use]
     pub fn quiet_for(&self, account: &AccountId) -> QuietRuns {
         match self.rank(account) {
@@ -206,7 +204,7 @@ impl Room {
         }
     }
 
-    /// Whom applications are told to.
+    /// Returns the founder and the managers, who receive join requests.
     #[must_use]
     pub fn leaders(&self) -> Vec<AccountId> {
         self.founder()
@@ -217,65 +215,63 @@ impl Room {
     }
 }
 
-/// What a room and an account are to each other: what each side has done about the other.
+/// The relation between a room and an account, from both sides.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// The room has let the account in, or banned it.
+    /// Whether the room has admitted or banned the account.
     pub room: Relation,
-    /// The account has joined or applied, or blocked the room.
+    /// Whether the account has joined (or asked to), or has blocked the room.
     pub account: Relation,
 }
 
 impl Standing {
-    /// It takes part.
+    /// The account is a member.
     pub const MEMBER: Self = Self {
         room: Relation::Added,
         account: Relation::Added,
     };
 
-    /// It asked to be let in, and nobody has answered.
+    /// The account has a pending join request.
     pub const APPLIED: Self = Self {
         room: Relation::None,
         account: Relation::Added,
     };
 
-    /// The room has let it in, and it has not answered.
+    /// The account has an open invitation.
     pub const INVITED: Self = Self {
         room: Relation::Added,
         account: Relation::None,
     };
 
-    /// Whether it has an open invitation.
     #[must_use]
     pub fn is_invited(self) -> bool {
         self == Self::INVITED
     }
 
-    /// Whether it takes part.
     #[must_use]
     pub fn is_member(self) -> bool {
         self == Self::MEMBER
     }
 
-    /// Whether the room keeps it out.
+    /// Returns whether the room has banned the account.
     #[must_use]
     pub fn is_banned(self) -> bool {
         self.room == Relation::Blocked
     }
 
-    /// Whether it wants nothing of the room.
+    /// Returns whether the account has blocked the room.
     #[must_use]
     pub fn has_blocked(self) -> bool {
         self.account == Relation::Blocked
     }
 
-    /// The stored form: the room's side in the high nibble, the account's in the low one; 1 added, 2 blocked.
+    /// Encodes the room's side in the high nibble and the account's in the low one: 1 for added, 2 for blocked.
     #[must_use]
     pub fn to_byte(self) -> u8 {
         self.room.to_nibble() << 4 | self.account.to_nibble()
     }
 
-    /// Reads the stored form; `None` for a byte that [`Self::to_byte`] never makes.
+    /// Decodes the result of [`Self::to_byte`]. Returns `None` for any other byte.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         Some(Self {
@@ -285,26 +281,25 @@ impl Standing {
     }
 }
 
-/// An application that waits for its answer. Stored behind the rest of the member's row: what is added to it stands at its end,
-/// where older versions pass over it.
+/// A pending join request. It is stored after the rest of the member's row. Add fields only at the end, where older
+/// versions ignore them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
-    /// Its words.
+    /// The hash of the request's content.
     pub words: ContentHash,
     /// When it was made, in Unix nanoseconds.
     pub at_ns: i64,
 }
 
-/// The row of an account that has, or had, something to do with a room.
+/// The row of an account that has, or had, a relation to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomMember {
-    /// Whose.
     pub account: AccountId,
-    /// What the two are to each other.
+    /// The relation between the account and the room.
     pub standing: Standing,
-    /// What the account sees of the room.
+    /// The entries that the account sees.
     pub windows: Windows,
-    /// How it has applied last, until somebody answers. Nothing where an older version wrote it, without the time.
+    /// The pending join request. `None` also if an older version stored it without a time.
     pub applied: Option<Applied>,
     /// The registers that `standing` follows from, once an event has changed the row.
     pub registers: Option<MemberRegisters>,
@@ -319,7 +314,7 @@ pub struct RoomMember {
 }
 
 impl RoomMember {
-    /// An account that has had nothing to do with the room.
+    /// Returns the row of an account that has never had a relation to the room.
     #[must_use]
     pub fn stranger(account: AccountId) -> Self {
         Self {
@@ -336,47 +331,45 @@ impl RoomMember {
     }
 }
 
-/// Somebody came or went with an entry.
+/// A join or leave that an entry caused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoomMove {
-    /// Takes part from this entry on.
+    /// The account is a member from this entry on.
     Joined(AccountId),
-    /// Takes part no more.
+    /// The account's membership ends with this entry.
     Left(AccountId),
 }
 
-/// What a new room is made of.
+/// The body of [`RoomOperation::Create`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomCreation {
-    /// As clients will address it; random.
+    /// The random ID by which clients will address the room.
     pub id: RoomId,
-    /// Whoever wants to join must be let in.
+    /// Whether joining needs a leader's approval.
     pub private: bool,
-    /// What is told about it.
     pub profile: RoomProfile,
 }
 
-/// What is to be different about a room; `None` stays as it is.
+/// The body of [`RoomOperation::Modify`]. `None` keeps a value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomChange {
-    /// To whom the founder hands the room over.
+    /// The account to which the founder hands the room over.
     pub founder: Option<AccountId>,
-    /// Who manages it from now on.
+    /// The new list of managers.
     pub managers: Option<Vec<AccountId>>,
-    /// What is told about it.
     pub profile: RoomProfile,
 }
 
-/// The body of a submission that makes or changes a room.
+/// The body of a submission that creates or changes a room.
 pub trait RoomBody: Serialize + for<'a> Deserialize<'a> {
-    /// As it travels from the session's node to the home.
+    /// Encodes the body for the trip from the session's node to the home.
     #[must_use]
     fn to_body(&self) -> Bytes {
-        // It holds nothing that cannot be written; an empty body is refused as malformed.
+        // These types always serialise; an empty body would be refused as malformed.
         postcard::to_stdvec(self).map_or_else(|_| Bytes::new(), Bytes::from)
     }
 
-    /// Reads what [`Self::to_body`] made.
+    /// Decodes the result of [`Self::to_body`].
     #[must_use]
     fn from_body(body: &Bytes) -> Option<Self> {
         postcard::from_bytes(body).ok()
@@ -387,7 +380,7 @@ impl RoomBody for RoomCreation {}
 impl RoomBody for RoomChange {}
 impl RoomBody for RoomProfile {}
 
-/// The accounts whose rows a decision about a submission needs; none for one that does not concern a room.
+/// Returns the accounts whose [`RoomMember`] rows are needed to decide a submission.
 #[must_use]
 pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     let mut writes = submission.replicated.iter().flat_map(|one| one.writes());
@@ -410,7 +403,7 @@ pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     {
         accounts.extend(write.member().into_iter().chain(write.leaders()).cloned());
     }
-    // It is in no room.
+    // Reserved accounts are never members.
     accounts.retain(|account| !account.is_reserved());
     if operation == RoomOperation::Modify
         && let Some(change) = RoomChange::from_body(&submission.body)

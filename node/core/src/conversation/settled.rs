@@ -1,23 +1,23 @@
-//! Notices that one class of an account's devices has been told of, so that another need not tell its owner again.
+//! Notices that one device class has acknowledged, so that the account's other classes can skip them.
 //!
-//! A class of devices misses no message, whatever the others have read. A notice is different: "you are friends now" asks for
-//! nothing, and a client that comes once a week would show one after the other, some of them untrue since. Who is a friend and
-//! which rooms there are every client asks at login. What wants an answer is told to each class, as nobody can ask for it.
+//! Every class receives every message, whatever the others have read. Notices are different: most need no action, and a
+//! client that connects once a week would show a series of them, some outdated. Clients load their friends and rooms at
+//! login anyway. Pending requests are still delivered to every class, because clients cannot query them.
 
 use crate::conversation::{Entry, EntryKind, MemberCursor, Relations, Side};
 use crate::id::{AccountId, DeviceClass, Seq};
 
-/// What of a conversation's notices a class of devices is not told when it logs in.
+/// Selects the notices of a conversation that a device class skips at login.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SettledNotices {
-    /// The furthest that another class of the account has confirmed.
+    /// The furthest cursor of the account's other classes.
     until: Seq,
-    /// Of the two accounts of a direct conversation.
+    /// The relations between the two accounts of a direct conversation.
     relations: Relations,
 }
 
 impl SettledNotices {
-    /// As the cursors of a conversation's members and the relations of its accounts stand.
+    /// Builds the filter from the conversation's current cursors and relations.
     #[must_use]
     pub fn of(
         cursors: &[MemberCursor],
@@ -34,13 +34,13 @@ impl SettledNotices {
         }
     }
 
-    /// Whether an entry is a notice that the account need not be told again.
+    /// Returns whether an entry is a notice that the account can skip.
     #[must_use]
     pub fn covers(&self, account: &AccountId, entry: &Entry) -> bool {
         let is_settled = match entry.kind {
-            // Another request may be open since, of the account itself.
+            // Only the sender's request counts: the account may have sent a request of its own since.
             EntryKind::FriendRequest => !self.relations.waits(Side::of(&entry.sender, account)),
-            // Whether it was answered the room's members say; who reads for a session leaves it out then.
+            // Only the member rows show whether it is still pending. The reader drops it if it is not.
             EntryKind::RoomApplied => false,
             kind => kind.notice_type().is_some(),
         };
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn notices_that_another_class_has_confirmed_are_settled_but_no_message_and_no_open_request() {
+    fn acknowledged_notices_are_skipped_but_not_messages_or_pending_requests() {
         let cursor = |name, class, cursor| MemberCursor {
             account: account(name),
             class: DeviceClass(class),

@@ -1,4 +1,4 @@
-//! What sessions ask of a conversation.
+//! The operations that sessions submit to a conversation.
 
 use std::sync::Arc;
 
@@ -8,29 +8,29 @@ use serde::{Deserialize, Serialize};
 use super::{Replicated, RoomOperation};
 use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid};
 
-/// What a session asks of a conversation.
+/// An operation on a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Operation {
     /// A message to the other account (tim odType 1). Needs friendship.
     Message,
-    /// A message whose meaning applications agree on (tim odType 31 and above). Needs friendship; is not history.
+    /// An application-defined message (tim odType 31 and above). Needs friendship, and is not in history.
     Application,
-    /// A request for friendship, or the answer to one (tim rtype 4). Before it is submitted, the entry of the
-    /// conversation in the lists of **both** accounts must be durable: the lists are supersets.
+    /// Sends or accepts a friend request (tim rtype 4). Before it is submitted, the conversation must be durable in the
+    /// lists of **both** accounts, because the lists must be supersets of their conversations.
     AddFriend,
-    /// The end of a friendship, of a request for it, or of the sender's own block (tim rtype 6).
+    /// Ends a friendship, a friend request or the sender's own block (tim rtype 6).
     RemoveFriend,
-    /// No messages and no requests of the other account any more (tim rtype 7). The lists as with
+    /// Blocks messages and requests from the peer (tim rtype 7). It needs the list entries, like
     /// [`Operation::AddFriend`].
     BlockAccount,
-    /// The sender takes back the message with this `mid` (tim odType 2). Needs no friendship.
+    /// The sender revokes its message with this `mid` (tim odType 2). Needs no friendship.
     Revoke(Mid),
-    /// The receiver has read the message with this `mid`, nobody shall again (tim odType 3). Needs friendship.
+    /// The recipient erases the message with this `mid` after reading it (tim odType 3). Needs friendship.
     Burn(Mid),
-    /// What is asked of a room.
+    /// An operation on a room.
     Room(RoomOperation),
-    /// The system tells the peer something (tim msType 1), in the peer's system conversation. The sender is
-    /// [`AccountId::system`]; only administrators' interfaces make such.
+    /// A system message (tim msType 1) in the peer's system conversation. The sender is [`AccountId::system`]. Only the
+    /// admin APIs submit it.
     System,
     /// The sender replaces the content of its message with this `mid`. Needs friendship.
     Edit(Mid),
@@ -87,35 +87,31 @@ impl Operation {
     }
 }
 
-/// One thing to be numbered and stored, as it travels from the session's node to the home.
+/// An operation to be numbered and stored, as sent from the session's node to the home.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submission {
-    /// Identity; the same in every attempt.
+    /// The idempotency key; the same in every attempt.
     pub key: MessageKey,
-    /// Where to.
     pub conversation: ConversationId,
-    /// Who sends.
     pub sender: AccountId,
-    /// The other account of the conversation; in a room the account that is concerned, the sender itself where that
-    /// is nobody else.
+    /// The other account of a direct conversation. In a room, the account that the operation concerns, or else the
+    /// sender.
     pub peer: AccountId,
     /// The sending device's class.
     pub sender_class: DeviceClass,
-    /// What is asked.
     pub operation: Operation,
-    /// The id the client gave, if it gave one other than 0. A retry of the client is recognised by it together
-    /// with `content_hash`.
+    /// The ID that the client chose, unless it is 0. Together with `content_hash`, it identifies a client's retry.
     pub client_id: Option<i64>,
-    /// Hash of what the client sent, over everything that makes the message what it is.
+    /// A hash of all fields that define the client's message.
     pub content_hash: ContentHash,
-    /// How often this message has been sent to a home, this time included; 1 the first time. A refusal of a later
-    /// attempt raises the version, so that an older attempt can no longer commit.
+    /// The number of times this submission has been sent to a home, starting at 1. Refusing a later attempt raises the
+    /// version, so that an earlier attempt cannot commit afterwards.
     pub attempt: u32,
-    /// The session's node has asked a room that both accounts are in, or whoever says it elsewhere, or has found that the
-    /// message to be burnt was sent within a room: that stands in for friendship, and not against a block.
-    /// An account's conversation with itself always needs it. On a block or its removal, it means that the peer is not notified.
+    /// Whether the session's node has pre-authorised it: by a shared room, by a messaging policy, or because the
+    /// message to be burnt was sent within a room. This replaces friendship but does not override a block. An account's
+    /// conversation with itself always needs it. On a block or its removal, it means that the peer is not notified.
     pub vouched: bool,
-    /// What is stored; opaque here, unless it makes or changes a room.
+    /// The content to store. It is opaque to this crate, unless it creates or changes a room.
     pub body: Bytes,
     /// Set if another data centre has already decided the operation.
     pub replicated: Option<Arc<Replicated>>,
@@ -127,7 +123,7 @@ pub struct Submission {
 }
 
 impl Submission {
-    /// Whose sessions are shown what becomes of it. The system has none.
+    /// Returns the accounts whose sessions receive the entry. The system account has no sessions.
     #[must_use]
     pub fn recipients(&self) -> Vec<AccountId> {
         if self.operation == Operation::System || self.sender == self.peer {

@@ -31,7 +31,7 @@ const GAPS_MAX: usize = 64;
 /// The numbers received from one peer.
 #[derive(Debug)]
 struct Incoming {
-    /// One more than the highest.
+    /// One more than the highest number received.
     next: u64,
     heard: Moment,
     /// Missing numbers: the first of each range, its exclusive end, and when it was noticed.
@@ -80,7 +80,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// `seed` must be random, so that a restarted node does not continue its earlier numbers.
+    /// Creates a ledger. `seed` must be random, so that a restarted node does not continue its earlier numbers.
     pub(crate) fn new(name: NodeName, view: Arc<View>, now: Moment, seed: u64, mutations: Mutations) -> Self {
         Self {
             name,
@@ -149,14 +149,16 @@ impl Ledger {
         }
     }
 
-    /// An entry may be stored without a push to sessions on unknown nodes. Makes every node suspect a loss.
+    /// Makes every node suspect a loss. Call it when an entry may have been stored without a push to sessions on
+    /// unknown nodes.
     pub(crate) fn announce_loss(&mut self, now: Moment) {
         let used = std::mem::take(&mut self.outgoing).into_values();
         self.first = used.fold(self.first, u64::max) + 1;
         self.suspect(now);
     }
 
-    /// A change of the view is a loss: a home may have failed, or a lookup may have left out a node's sessions.
+    /// Records a new view. This counts as a loss: a home may have failed, or a lookup may have omitted a node's
+    /// sessions.
     pub(crate) fn view_changed(&mut self, now: Moment, view: Arc<View>) {
         let before = self.view.nodes().iter();
         self.failed.extend(before.map(|node| (node.name.clone(), now)));
@@ -184,7 +186,7 @@ impl Ledger {
         let view = Arc::clone(&self.view);
         for to in view.with_sessions() {
             if *to != self.name {
-                // A node of 0.2.0 takes it for a push to a session that has ended.
+                // A 0.2.0 node treats this as a push to a session that has ended.
                 let mut pushes = vec![Push {
                     session: SessionId(0),
                     conversation: ConversationId([0; 16]),
@@ -199,7 +201,7 @@ impl Ledger {
         heartbeats
     }
 
-    /// This node's sessions may have missed a push.
+    /// Records that this node's sessions may have missed a push.
     pub(crate) fn suspect(&mut self, now: Moment) {
         self.suspect_until = self.suspect_until.max(now.plus_ms(AFTERMATH_MS));
     }

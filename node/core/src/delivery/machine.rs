@@ -1,4 +1,4 @@
-//! Questions under way, and what waits to be asked again.
+//! Lookups that are in flight or waiting for a retry.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -16,25 +16,26 @@ use crate::presence::{Lookup, SessionEntry};
 use crate::time::{Moment, earliest};
 use crate::view::View;
 
-/// How long the planted bug remembers "nobody", in milliseconds.
+/// How long the planted bug caches an offline result, in milliseconds.
 const NOBODY_CACHE_MS: u64 = 30_000;
 /// A lookup counts as lost from this many failures on. Waiting until it is abandoned would leave too little time for a search.
 const FAILURES_BEFORE_LOSS: u32 = 4;
 
-/// One account that entries wait for.
+/// One recipient whose entries are waiting for a lookup.
 #[derive(Debug, Clone)]
 struct Item {
     account: AccountId,
     committed: Arc<Committed>,
     asks: u32,
-    /// Sessions that were sent to although the answer was uncertain, or from the cache.
+    /// Sessions that already got the entries, from an uncertain result or from the cache.
     served: SmallVec<[SessionId; 2]>,
     /// The lookup follows a delivery from the cache.
     is_deferred: bool,
 }
 
 impl Item {
-    /// One large room would evict all other accounts, and its lookups are large batches anyway.
+    /// Returns `false` for a room's members. One large room would evict all other accounts, and its lookups are large
+    /// batches anyway.
     fn is_cacheable(&self) -> bool {
         self.committed.members.is_empty()
     }
@@ -44,18 +45,18 @@ impl Item {
 struct Asked {
     to: NodeName,
     until: Moment,
-    /// In the order of their accounts, each of which was asked for once.
+    /// Sorted by account. The request names each account once.
     items: Vec<Item>,
 }
 
-/// Items by whom to ask; a large room has very many, so they are not copied about.
+/// Items grouped by presence primary. They are moved rather than copied, because a large room has very many.
 #[derive(Default)]
 struct Questions {
     by_owner: BTreeMap<NodeName, Vec<Item>>,
     ownerless: Vec<Item>,
 }
 
-/// All deliveries of a node as home.
+/// The deliveries for the conversations whose home is this node.
 #[derive(Debug)]
 pub struct Delivery {
     config: Config,
@@ -75,7 +76,6 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Nothing to deliver yet.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>) -> Self {
         Self {
@@ -93,7 +93,7 @@ impl Delivery {
         }
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Committed(all) => self.committed(now, all, effects),
@@ -107,7 +107,7 @@ impl Delivery {
                 self.view = view;
                 // Many clients are about to reconnect.
                 self.locations = Locations::new(self.config.locations);
-                // Whoever was asked may be gone or no owner any more.
+                // Repeat the lookups that were sent to nodes which have left the view.
                 let gone: Vec<Asked> = self
                     .asked
                     .extract_if(.., |_, asked| !self.view.contains(&asked.to))
@@ -121,13 +121,13 @@ impl Delivery {
         }
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         self.scan_at
     }
 
-    /// Accounts whose whereabouts are not known yet.
+    /// Returns the number of accounts whose lookup is pending.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.pending
@@ -199,11 +199,12 @@ impl Delivery {
         None
     }
 
-    /// What has been taken back must not reach somebody who is found only now.
+    /// Replaces erased entries in pending deliveries with tombstones, so that a recipient that is found later does not
+    /// get them.
     fn erase(&mut self, by: &Committed) {
         let asked = self.asked.values_mut().flat_map(|asked| &mut asked.items);
         let waiting = self.waiting.iter_mut().map(|(_, item)| item);
-        // Items of one commit share it, and go on sharing.
+        // The items of one commit share it, and keep sharing the modified copy.
         let mut last: Option<(Arc<Committed>, Arc<Committed>)> = None;
         for item in asked.chain(waiting) {
             if let Some((before, after)) = &last
@@ -247,12 +248,12 @@ impl Delivery {
         }
     }
 
-    /// One question per owner, or several of a bounded size.
+    /// Sends one lookup per primary, or several if the size limit requires it.
     fn ask_owners(&mut self, now: Moment, questions: Questions, effects: &mut Vec<Effect>) {
         self.again(now, questions.ownerless);
         for (to, mut items) in questions.by_owner {
             if !items.is_sorted_by_key(|item| &item.account) {
-                // Stable: the entries of one conversation stay in order.
+                // A stable sort keeps the entries of one conversation in order.
                 items.sort_by(|a, b| a.account.cmp(&b.account));
             }
             let mut rest = items.into_iter().peekable();
@@ -262,7 +263,7 @@ impl Delivery {
         }
     }
 
-    /// Asks for as many of the items as one question takes: never for some of an account only.
+    /// Sends one lookup for as many items as fit. The items of one account are never split.
     fn ask_one(
         &mut self,
         now: Moment,
@@ -341,7 +342,7 @@ impl Delivery {
         self.again(now, unknown);
     }
 
-    /// Collects what an account's sessions get.
+    /// Adds the pushes for an account's sessions to `sends`.
     fn send(&self, item: &mut Item, sessions: &[SessionEntry], sends: &mut BTreeMap<NodeName, Vec<Push>>) {
         let committed = &item.committed;
         for entry in sessions {
@@ -349,7 +350,8 @@ impl Delivery {
             let only_own = committed.entries.iter().all(|(_, origin)| own(origin));
             // Another data centre delivers to its own sessions, once it has stored the entries.
             let is_there = entry.is_local() && self.view.may_have_sessions(&entry.node);
-            // Entries of nodes outside the view count as absent; the session's own are told by their answer.
+            // Sessions on nodes outside the view count as absent. A session gets its own entries in their
+            // acknowledgements.
             if only_own || item.served.contains(&entry.session) || !is_there {
                 continue;
             }
@@ -368,7 +370,7 @@ impl Delivery {
         }
     }
 
-    /// Asks again a little later, a bounded number of times.
+    /// Schedules a retry with backoff, up to [`Config::max_asks`].
     fn again(&mut self, now: Moment, items: Vec<Item>) {
         for mut item in items {
             item.asks += 1;

@@ -94,7 +94,7 @@ fn pushes(effects: &[Effect]) -> &[Push] {
 }
 
 #[test]
-fn sends_to_who_is_found_with_the_cursor() {
+fn found_session_gets_the_entries_and_its_cursor() {
     let mut rig = Rig::new();
     let request = rig.ask();
     let lookups = vec![Lookup::Found(vec![session(2, "n0"), session(3, "gone")])];
@@ -122,7 +122,7 @@ fn sessions_in_other_data_centers_get_nothing() {
 }
 
 #[test]
-fn sends_to_a_node_on_its_way_out_as_long_as_it_has_sessions() {
+fn draining_node_receives_pushes_while_it_has_sessions() {
     let mut rig = Rig::new();
     rig.event(Event::ViewChanged(view_with_leaving(&["n0"], &["n1"])));
     let request = rig.ask();
@@ -132,7 +132,7 @@ fn sends_to_a_node_on_its_way_out_as_long_as_it_has_sessions() {
 }
 
 #[test]
-fn devices_that_share_a_cursor_are_told_that_one() {
+fn push_carries_the_shared_cursor() {
     let config = Config {
         cursor_sets: CursorSets::shared(&[vec![1, 4]]),
         ..Config::default()
@@ -151,7 +151,7 @@ fn devices_that_share_a_cursor_are_told_that_one() {
 }
 
 #[test]
-fn what_was_erased_meanwhile_reaches_nobody_who_is_found_later() {
+fn entry_erased_during_a_lookup_is_not_delivered() {
     let mut rig = Rig::new();
     let request = rig.ask();
     let revoke = Committed {
@@ -171,7 +171,7 @@ fn what_was_erased_meanwhile_reaches_nobody_who_is_found_later() {
 }
 
 #[test]
-fn the_session_that_sent_it_is_told_by_the_answer() {
+fn sending_session_gets_no_push() {
     let mut rig = Rig::new();
     let request = rig.ask();
     let lookups = vec![Lookup::Found(vec![session(1, "n0")])];
@@ -179,7 +179,7 @@ fn the_session_that_sent_it_is_told_by_the_answer() {
 }
 
 #[test]
-fn unknown_is_asked_again_and_nobody_is_served_twice() {
+fn unknown_result_is_retried_without_duplicate_pushes() {
     let mut rig = Rig::new();
     let first = rig.ask();
     let lookups = vec![Lookup::Unknown {
@@ -204,7 +204,7 @@ fn unknown_is_asked_again_and_nobody_is_served_twice() {
 }
 
 #[test]
-fn gives_up_after_so_many_questions() {
+fn lookup_is_abandoned_at_the_retry_limit() {
     let mut rig = Rig::new();
     let mut request_number = rig.ask();
     let mut asks = 1;
@@ -252,7 +252,7 @@ fn memory_is_bounded() {
 }
 
 #[test]
-fn a_room_of_many_is_asked_for_in_questions_of_bounded_size_and_each_node_gets_one_batch_per_answer() {
+fn large_room_uses_bounded_lookups_and_one_batch_per_node() {
     const MEMBERS: usize = 100_000;
     const ONLINE: usize = 20;
     let members: Vec<AccountId> = (0..MEMBERS)

@@ -13,7 +13,7 @@ use crate::id::DeviceClass;
 /// The SHA-256 hash of a credential's token.
 pub type TokenDigest = [u8; 32];
 
-/// What a credential is accepted for.
+/// The use for which a credential is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Purpose {
     /// A client's login. The user requests it.
@@ -43,14 +43,13 @@ impl AccessVersion {
     }
 }
 
-/// What is stored of a credential. It is stored with postcard, so its fields are fixed.
+/// The stored part of a credential. It is stored with postcard, so its fields are fixed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Credential {
     /// Identifies the token.
     pub digest: TokenDigest,
     /// The device's ID.
     pub device: String,
-    /// What it is accepted for.
     pub purpose: Purpose,
     /// When it was issued, in Unix milliseconds.
     pub issued_ms: i64,

@@ -6,7 +6,7 @@ use crate::drain::{Config, Effect, Event, Phase};
 use crate::id::SessionId;
 use crate::time::{Moment, earliest};
 
-/// What a session is waiting for.
+/// A session that is settling or closing.
 #[derive(Debug, Clone, Copy)]
 struct Leaving {
     until: Moment,
@@ -18,9 +18,9 @@ struct Leaving {
 pub struct Drain {
     config: Config,
     phase: Phase,
-    /// Nobody asked again by this moment: serve.
+    /// When the node serves again, unless the drain is renewed.
     lease_until: Moment,
-    /// The present step is over by this moment, well or not.
+    /// When the current step times out.
     step_until: Moment,
     deadline: Moment,
     waiting: VecDeque<SessionId>,
@@ -28,7 +28,7 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// A node that serves.
+    /// Creates the state of a serving node.
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
@@ -42,19 +42,18 @@ impl Drain {
         }
     }
 
-    /// Where it stands.
     #[must_use]
     pub fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// Sessions still open.
+    /// Returns the number of sessions that are still open.
     #[must_use]
     pub fn sessions_left(&self) -> usize {
         self.waiting.len() + self.leaving.len()
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Asked => {
@@ -82,7 +81,7 @@ impl Drain {
                 self.leaving.remove(&session);
                 self.waiting.retain(|other| *other != session);
                 self.next_sessions(now, effects);
-                // Somebody may have logged in before the node was known to drain.
+                // A client may have logged in before the drain became known.
                 if self.phase == Phase::ClosingSessions && self.sessions_left() == 0 {
                     effects.push(Effect::ListSessions);
                 }
@@ -92,7 +91,7 @@ impl Drain {
         }
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         let step = match self.phase {
@@ -126,7 +125,7 @@ impl Drain {
                     .map(|(session, _)| *session)
                     .collect();
                 for session in late {
-                    // Told to close and still here: nothing more can be done for it.
+                    // The session did not close in time, so stop waiting for it.
                     if self.leaving.get(&session).is_some_and(|leaving| leaving.closing) {
                         self.leaving.remove(&session);
                     } else {
@@ -166,7 +165,7 @@ impl Drain {
         effects.push(Effect::ListSessions);
     }
 
-    /// Starts as many sessions as may settle at the same time; all at once when the time is over.
+    /// Starts settling sessions up to the concurrency limit. After the deadline, closes all of them at once.
     fn next_sessions(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let out_of_time = self.deadline <= now;
         while (out_of_time || self.leaving.len() < self.config.parallel_sessions)

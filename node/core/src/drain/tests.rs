@@ -75,7 +75,7 @@ fn the_deadline_closes_everything_at_once() {
 }
 
 #[test]
-fn steps_that_nobody_confirms_end_by_themselves() {
+fn unconfirmed_steps_time_out() {
     let mut drain = Drain::new(Config::default());
     run(&mut drain, 0, Event::Asked);
     assert_eq!(run(&mut drain, 5_000, Event::Timer), [Effect::HandOver]);
@@ -83,7 +83,7 @@ fn steps_that_nobody_confirms_end_by_themselves() {
 }
 
 #[test]
-fn ends_when_nobody_asks_any_more() {
+fn drain_ends_when_its_lease_expires() {
     let (mut drain, _) = closing(
         Config {
             settle_timeout_ms: 90_000,
@@ -110,7 +110,7 @@ fn undrain_works_from_every_phase() {
 }
 
 #[test]
-fn sessions_that_were_to_settle_are_delivered_to_again() {
+fn undrain_resumes_settling_sessions() {
     let (mut drain, _) = closing(Config::default(), 3);
     run(&mut drain, 4, Event::Settled(SessionId(2)));
     assert_eq!(
@@ -121,6 +121,6 @@ fn sessions_that_were_to_settle_are_delivered_to_again() {
             Effect::JoinView
         ]
     );
-    // Its answer crossed with the change of mind.
+    // This response crossed with the undrain.
     assert_eq!(run(&mut drain, 6, Event::Settled(SessionId(1))), []);
 }

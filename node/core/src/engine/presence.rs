@@ -1,4 +1,4 @@
-//! The presence side of a shard. All shards answer look-ups; only shard 0 has a registrar and writes to the registry.
+//! The presence side of a shard. All shards serve lookups; only shard 0 has a registrar and writes to the registry.
 
 use std::sync::{PoisonError, RwLockReadGuard};
 

@@ -196,7 +196,7 @@ impl Shard {
         response.map(|(_, response)| response)
     }
 
-    /// When [`Input::Timer`] is due.
+    /// Returns when [`Input::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         let own = [
@@ -415,7 +415,7 @@ impl Shard {
                     index,
                     answer,
                 } => self.send(to, PeerMessage::Answer(lane, attempt, index, answer), sink),
-                // One look-up covers everything that became durable together.
+                // One lookup covers everything that became durable together.
                 Committed(entries) => committed.push(entries),
                 NeedMap => sink.effect(Effect::NeedMap),
             }

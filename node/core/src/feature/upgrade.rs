@@ -30,7 +30,7 @@ impl StoredLevel {
     }
 }
 
-/// What a node reports about itself.
+/// The levels that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Support {
     /// The highest level that it can read.
@@ -40,7 +40,7 @@ pub struct Support {
 }
 
 impl Support {
-    /// Takes `hold` as it is configured and sent, where 0 means none.
+    /// Builds it from reported values. A `hold` of 0 means none.
     #[must_use]
     pub fn reported(supported: FeatureLevel, hold: u32) -> Self {
         let hold = (hold != 0).then(|| FeatureLevel::clamped(hold));

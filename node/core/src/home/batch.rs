@@ -1,4 +1,4 @@
-//! The databases of a home: which conversations have work, and how many transactions are under way.
+//! A home's state per database: the conversations with work, and the transactions in flight.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use crate::id::{ConversationId, DatabaseName};
 use crate::map::HomePlacement;
 use crate::time::Moment;
 
-/// Most conversations in one load.
+/// The maximum number of conversations in one load.
 pub(super) const MAX_LOAD: usize = 256;
 
 /// Failures after which a conversation gets a transaction of its own.
@@ -17,7 +17,7 @@ pub(super) const FAILURES_BEFORE_ALONE: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Database {
-    /// Conversations with something in their queue, each once.
+    /// Conversations with queued submissions, each listed once.
     pub(super) ready: VecDeque<ConversationId>,
     pub(super) in_flight: usize,
     /// When the newest transaction was started.
@@ -25,7 +25,7 @@ pub(super) struct Database {
     pub(super) pacing: Pacing,
     pub(super) to_load: VecDeque<ConversationId>,
     pub(super) loading: bool,
-    /// Failed transactions or loads in a row.
+    /// Consecutive failed transactions or loads.
     pub(super) failures: u32,
     pub(super) not_before: Moment,
 }
@@ -42,7 +42,7 @@ impl Database {
         self.not_before = Moment(0);
     }
 
-    /// From when on another transaction may start; nothing when none may.
+    /// Returns the earliest start of another transaction, or `None` at the concurrency limit.
     pub(super) fn may_start(&self, limit: usize, interval_ms: u64, config: &Config) -> Option<Moment> {
         if self.in_flight >= limit {
             None
@@ -60,7 +60,7 @@ impl Database {
     }
 }
 
-/// A transaction under way.
+/// A transaction or load in flight.
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) database: DatabaseName,

@@ -1,7 +1,7 @@
-//! Comings, goings and applications that most of a room has not been told: they are news to few.
+//! Joins, leaves and join requests that have not been pushed to most of a room's members.
 //!
-//! They go out with the next entry that is for everybody, so that the numbers have no gap then. To tell each of them to
-//! all would make a room of n members cost n deliveries for everybody who comes: n² to fill it.
+//! They are pushed with the next entry for all members, so that its sequence has no gap. Pushing each at once would
+//! cost n deliveries per join in a room of n members, and n² to fill the room.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use bytes::Bytes;
 use crate::conversation::{Entry, EntryKind};
 use crate::id::{AccountId, Seq, SessionId};
 
-/// Most entries held back in one room; when there are more, sessions ask their database how far they may go on.
+/// The maximum number of held entries per room. Beyond it, sessions query the database to skip the gap.
 pub(super) const HELD_BACK_MAX: usize = 64;
 
-/// An entry with the session whose submission it was.
+/// An entry and the session that submitted it.
 pub(super) type Held = (Arc<Entry>, SessionId);
 
-/// The newest entries of a room that were told to few, without gap among themselves.
+/// The newest consecutive entries of a room that were pushed only to the accounts that they concern.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HeldBack(VecDeque<Held>);
 
 impl HeldBack {
-    /// Keeps an entry for later, unless it is one of long ago that was told again. The words of an application are for those
-    /// who lead, and they have them.
+    /// Holds an entry, unless it is an old one that is being redelivered. A join request's body is dropped: it is only
+    /// for the leaders, who already have it.
     pub(super) fn keep(&mut self, mut held: Held) {
         if held.0.kind == EntryKind::RoomApplied {
             held.0 = Arc::new(Entry {
@@ -42,14 +42,14 @@ impl HeldBack {
         }
     }
 
-    /// What stands directly before a place.
+    /// Returns the held entries if they end directly before `seq`.
     pub(super) fn before(&self, seq: Seq) -> impl Iterator<Item = Held> + '_ {
         let fits = self.0.back().is_some_and(|(last, _)| last.seq.next() == seq);
         self.0.iter().filter(move |_| fits).cloned()
     }
 
-    /// Who was told an application that stands directly before a place. To them goes nothing of what is held back: whoever has
-    /// missed the application sees the gap, and reads it.
+    /// Returns the recipients of the join requests among the entries directly before `seq`. They get no held entries,
+    /// so that one that missed the request sees the gap and reads it from the database.
     pub(super) fn applied_to(&self, seq: Seq) -> impl Iterator<Item = AccountId> + '_ {
         let applications = self
             .before(seq)
@@ -57,7 +57,7 @@ impl HeldBack {
         applications.flat_map(|(entry, _)| entry.audience.clone())
     }
 
-    /// An entry for everybody goes out: nothing of before it is owed any more.
+    /// Drops the held entries once the later entry at `seq` has been pushed to all members.
     pub(super) fn told_up_to(&mut self, seq: Seq) {
         if self.0.back().is_some_and(|(last, _)| last.seq < seq) {
             self.0 = VecDeque::new();

@@ -1,4 +1,4 @@
-//! One conversation at its home.
+//! The home's state for one conversation.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::id::{NodeName, SessionId, Tenure, Version};
 use crate::submit::{LaneId, LaneStamp};
 use crate::time::Moment;
 
-/// A submission that waits or is in a transaction.
+/// A submission that is queued or in a transaction.
 #[derive(Debug, Clone)]
 pub(super) struct Queued {
     pub(super) from: NodeName,
@@ -24,7 +24,7 @@ pub(super) struct Waiting {
     pub(super) from: NodeName,
     pub(super) lane: LaneId,
     pub(super) attempt: u64,
-    /// Fresh random number that came with the question.
+    /// The fresh random number that came with the open request.
     pub(super) tenure: Tenure,
 }
 
@@ -33,16 +33,16 @@ pub(super) enum Stage {
     /// The version is being read.
     Loading {
         tenure: Tenure,
-        /// The load under way, if it has been sent.
+        /// The load in flight, if it has been sent.
         request: Option<RequestId>,
     },
     /// The home knows the version.
     Active { tenure: Tenure, version: Version },
-    /// The tenure is over; a transaction is still under way.
+    /// The tenure has ended, but a transaction is still in flight.
     Ending,
 }
 
-/// How far a lane's present attempt is.
+/// The progress of a lane's current attempt.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LaneProgress {
     pub(super) attempt: u64,
@@ -54,20 +54,20 @@ pub(super) struct Hosted {
     pub(super) stage: Stage,
     pub(super) waiting: Vec<Waiting>,
     pub(super) queue: VecDeque<Queued>,
-    /// What the running transaction holds, in order.
+    /// The submissions in the running transaction, in order.
     pub(super) in_flight: Vec<Queued>,
     pub(super) running: Option<RequestId>,
     pub(super) lanes: BTreeMap<SessionId, LaneProgress>,
-    /// Who is in it, if it is a room.
+    /// The members, if it is a room.
     pub(super) members: Option<Members>,
-    /// Failed transactions in a row.
+    /// Consecutive failed transactions.
     pub(super) failures: u32,
-    /// A fence refused; not before this moment again.
+    /// The earliest retry after a fence's refusal.
     pub(super) not_before: Moment,
     pub(super) last_used: Moment,
     /// When it was last put into a transaction.
     pub(super) last_taken: Option<Moment>,
-    /// Stands in its database's list of conversations with work.
+    /// Whether it is in its database's `ready` list.
     pub(super) listed: bool,
 }
 
@@ -92,7 +92,8 @@ impl Hosted {
         }
     }
 
-    /// The lane's newest opening counts; what an older attempt left in the queue will be sent again.
+    /// Starts a lane's new attempt. Drops the queued submissions of older attempts, which the lane resends, and returns
+    /// their number.
     pub(super) fn begin_attempt(&mut self, lane: LaneId, attempt: u64) -> usize {
         self.lanes.insert(
             lane.session,
@@ -114,7 +115,7 @@ impl Hosted {
             .is_some_and(|lane| lane.attempt == stamp.attempt && lane.next_index == stamp.index)
     }
 
-    /// Whether nothing would be lost by forgetting it.
+    /// Returns whether it can be evicted without losing work.
     pub(super) fn is_idle(&self) -> bool {
         self.running.is_none()
             && self.queue.is_empty()
@@ -122,7 +123,7 @@ impl Hosted {
             && matches!(self.stage, Stage::Active { .. })
     }
 
-    /// Puts what was in flight back in front.
+    /// Moves the submissions in flight back to the front of the queue.
     pub(super) fn requeue(&mut self) {
         for queued in self.in_flight.drain(..).rev() {
             self.queue.push_front(queued);

@@ -1,4 +1,4 @@
-//! The home's conversations and the events that move them.
+//! The home's state machine and its event handling.
 
 mod forget;
 mod outcome;
@@ -18,10 +18,10 @@ use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use crate::time::{Moment, earliest};
 use crate::view::View;
 
-/// Idle conversations are looked for at most this often, in milliseconds.
+/// The minimum interval between scans for idle conversations, in milliseconds.
 const IDLE_SCAN_MS: u64 = 1_000;
 
-/// Everything that is at home on one node.
+/// The conversations whose home is one node.
 #[derive(Debug)]
 pub struct Home {
     config: Config,
@@ -35,18 +35,18 @@ pub struct Home {
     loads: BTreeMap<RequestId, Running>,
     /// Submissions in all queues.
     queued: usize,
-    /// Members of all rooms in memory are no more than this.
+    /// An upper bound on the total number of cached room members.
     members_at_most: usize,
-    /// Too many conversations are looked for again then: all were at work when it was looked last.
+    /// No eviction is attempted before this time, because the last attempt found every conversation busy.
     crowded_until: Moment,
     last_request: u64,
     scan_at: Option<Moment>,
-    /// When another transaction may start beside those under way; no scan is needed for that.
+    /// When a delayed transaction may start. Unlike `scan_at`, it triggers no scan.
     pump_at: Option<Moment>,
 }
 
 impl Home {
-    /// A home on the node `name` that holds nothing yet.
+    /// Creates an empty home on the node `name`.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>, map: Arc<PartitionMap>) -> Self {
         Self {
@@ -68,7 +68,7 @@ impl Home {
         }
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Open {
@@ -125,25 +125,25 @@ impl Home {
         self.pump(now, effects);
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         earliest(self.scan_at, self.pump_at)
     }
 
-    /// Conversations at home here.
+    /// Returns the number of cached conversations.
     #[must_use]
     pub fn conversations(&self) -> usize {
         self.hosted.len()
     }
 
-    /// Whether no transaction is under way; a draining node waits for it.
+    /// Returns whether no transaction is in flight. A draining node waits for this.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.batches.is_empty()
     }
 
-    /// Submissions waiting for a transaction.
+    /// Returns the number of submissions that are waiting for a transaction.
     #[must_use]
     pub fn queued(&self) -> usize {
         self.queued
@@ -207,7 +207,7 @@ impl Home {
         self.list_ready(conversation);
     }
 
-    /// Ends the tenures of conversations that have another home now.
+    /// Ends the tenures of conversations whose home has moved.
     fn give_up_foreign(&mut self, effects: &mut Vec<Effect>) {
         self.homes = Homes::new(&self.map, &self.view);
         let foreign: Vec<ConversationId> = self
@@ -221,7 +221,8 @@ impl Home {
         }
     }
 
-    /// Answers all that waits, in order. What is in a transaction is answered when that has ended.
+    /// Ends a tenure and responds to its queued submissions, in order. Those in a transaction get their responses when
+    /// it ends.
     fn end_tenure(&mut self, conversation: ConversationId, effects: &mut Vec<Effect>) {
         self.end_tenure_because(conversation, OpenRefusal::NotHome, effects);
     }
@@ -258,7 +259,7 @@ impl Home {
         self.relist_all();
     }
 
-    /// Lists every conversation that has work at the database that its range names now.
+    /// Rebuilds each database's work lists from the current map.
     fn relist_all(&mut self) {
         for database in self.databases.values_mut() {
             database.ready.clear();

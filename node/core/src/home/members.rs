@@ -1,5 +1,5 @@
-//! Who is in a room, as its home has it: read when the tenure begins, then changed with every commit. While the tenure
-//! lasts nobody else can have changed it, so that no message reads the rows of all members.
+//! The home's cache of a room's members, so that a message need not read all member rows. It is loaded when the tenure
+//! begins and updated with every commit. No other node can change the members during the tenure.
 
 use std::collections::VecDeque;
 
@@ -9,23 +9,23 @@ use crate::conversation::RoomMove;
 use crate::home::held_back::HeldBack;
 use crate::id::{AccountId, Seq};
 
-/// Moves that are kept, to know who was in the room when an entry was stored that is found again later.
+/// The number of joins and leaves that are kept, to reconstruct the members at an entry that a retry finds later.
 const MAX_MOVES: usize = 256;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
-    /// Deliveries under way share what has not changed since.
+    /// A persistent set, so that deliveries in flight share its unchanged parts.
     accounts: OrdSet<AccountId>,
-    /// Behind this place it is known who was in the room.
+    /// The members are known from this `seq` on.
     known_since: Seq,
-    /// Who came and went since then, in order.
+    /// The joins and leaves since `known_since`, in order.
     moves: VecDeque<(Seq, RoomMove)>,
-    /// What most of them have not been told.
+    /// The entries that most members have not received yet.
     pub(super) held_back: HeldBack,
 }
 
 impl Members {
-    /// Everybody in a room in which somebody came or went with the entry `since` last.
+    /// Creates the cache from the current members. `since` is the entry of the last join or leave.
     pub(super) fn new(accounts: Vec<AccountId>, since: Seq) -> Self {
         Self {
             accounts: accounts.into_iter().collect(),
@@ -35,7 +35,7 @@ impl Members {
         }
     }
 
-    /// Somebody comes or goes with the entry in a place.
+    /// Applies the join or leave of the entry at `at`.
     pub(super) fn apply(&mut self, at: Seq, moves: RoomMove) {
         change(&mut self.accounts, &moves);
         self.moves.push_back((at, moves));
@@ -46,12 +46,12 @@ impl Members {
         }
     }
 
-    /// How many accounts are held in memory.
+    /// Returns the number of cached accounts.
     pub(super) fn len(&self) -> usize {
         self.accounts.len()
     }
 
-    /// Who was in the room with the entry in a place; nothing where that is not known any more.
+    /// Returns the members as of the entry at `seq`, or `None` if that is too far back.
     pub(super) fn at(&self, seq: Seq) -> Option<OrdSet<AccountId>> {
         if seq < self.known_since {
             return None;
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_in_the_room_is_known_behind_the_last_change_before_it_was_read() {
+    fn members_are_known_since_the_last_change_before_the_load() {
         let mut members = Members::new(vec![account("b"), account("a")], Seq(5));
         members.apply(Seq(8), RoomMove::Joined(account("c")));
         members.apply(Seq(9), RoomMove::Left(account("a")));

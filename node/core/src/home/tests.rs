@@ -111,7 +111,7 @@ impl Rig {
     }
 }
 
-/// The batch that effects start: its number, and the first key bytes per conversation.
+/// Returns the ID and the conversations of the batch that the effects start.
 fn batch(effects: &[Effect]) -> (RequestId, Vec<ConversationBatch>) {
     effects
         .iter()
@@ -134,7 +134,7 @@ fn numbers(batch: &ConversationBatch) -> Vec<u8> {
         .collect()
 }
 
-/// (index, answer) of every answer.
+/// Returns the index and content of every response.
 fn answers(effects: &[Effect]) -> Vec<(u32, &Answer)> {
     effects
         .iter()
@@ -173,7 +173,7 @@ fn batches_many_conversations_one_transaction_at_a_time() {
 }
 
 #[test]
-fn servers_take_several_transactions_when_enough_waits() {
+fn server_runs_concurrent_transactions_when_enough_is_queued() {
     let config = Config {
         ready_for_another: 2,
         ..Config::default()
@@ -186,7 +186,7 @@ fn servers_take_several_transactions_when_enough_waits() {
 }
 
 #[test]
-fn a_transaction_that_lasts_holds_up_nobody() {
+fn slow_transaction_does_not_block_other_conversations() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerConversation, &["b", "c"]);
     batch(&rig.submit("b", 0, 1));
     let started = rig.now;
@@ -195,7 +195,7 @@ fn a_transaction_that_lasts_holds_up_nobody() {
     assert_eq!(rig.now - started, Config::default().another_after_ms);
     let (_, second) = batch(&rig.event(Event::Timer));
     assert_eq!(second.len(), 1);
-    // Nothing is left to be woken for but the look for idle conversations.
+    // The only remaining deadline is the scan for idle conversations.
     assert!(
         rig.home
             .deadline()
@@ -204,7 +204,7 @@ fn a_transaction_that_lasts_holds_up_nobody() {
 }
 
 #[test]
-fn only_the_next_index_is_taken() {
+fn only_the_next_index_is_accepted() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     assert_eq!(rig.submit("b", 1, 2), []);
     let (_, first) = batch(&rig.submit("b", 0, 1));
@@ -229,7 +229,7 @@ fn a_conflict_ends_the_tenure_in_order() {
 }
 
 #[test]
-fn an_unknown_outcome_is_told_to_nobody() {
+fn unknown_outcome_is_neither_acknowledged_nor_delivered() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     let (request, _) = batch(&rig.submit("b", 0, 1));
     let effects = rig.done(request, BatchResult::Unknown);
@@ -237,7 +237,7 @@ fn an_unknown_outcome_is_told_to_nobody() {
 }
 
 #[test]
-fn what_fails_twice_runs_alone() {
+fn conversation_that_fails_twice_runs_alone() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b", "c"]);
     let (mut request, _) = batch(&rig.submit("b", 0, 1));
     rig.submit("c", 0, 2);
@@ -255,7 +255,7 @@ fn what_fails_twice_runs_alone() {
 }
 
 #[test]
-fn what_a_fence_refuses_waits_and_keeps_its_place() {
+fn fenced_submission_is_retried_in_order() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     let (request, _) = batch(&rig.submit("b", 0, 1));
     rig.submit("b", 1, 2);
@@ -268,7 +268,7 @@ fn what_a_fence_refuses_waits_and_keeps_its_place() {
 }
 
 #[test]
-fn another_view_takes_conversations_away_but_not_what_was_committed() {
+fn view_change_ends_tenures_but_reports_committed_entries() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     let (request, first) = batch(&rig.submit("b", 0, 1));
     rig.submit("b", 1, 2);
@@ -295,7 +295,7 @@ fn another_view_takes_conversations_away_but_not_what_was_committed() {
 }
 
 #[test]
-fn a_full_queue_says_so_and_expects_the_same_index_again() {
+fn queue_at_its_limit_responds_busy_and_expects_the_same_index() {
     let config = Config {
         max_queue_per_conversation: 1,
         ..Config::default()
@@ -310,7 +310,7 @@ fn a_full_queue_says_so_and_expects_the_same_index_again() {
 }
 
 #[test]
-fn a_new_attempt_replaces_what_waits_of_the_old_one() {
+fn new_attempt_drops_queued_submissions_of_the_old_one() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     batch(&rig.submit("b", 0, 1));
     rig.submit("b", 1, 2);
@@ -332,7 +332,7 @@ fn a_new_attempt_replaces_what_waits_of_the_old_one() {
 }
 
 #[test]
-fn a_database_that_does_not_answer_is_asked_again() {
+fn failed_load_is_retried() {
     let mut rig = Rig::new(Config::default(), HomePlacement::PerDatabase);
     let open = Event::Open {
         from: node("n1"),
@@ -349,14 +349,14 @@ fn a_database_that_does_not_answer_is_asked_again() {
 }
 
 #[test]
-fn idle_conversations_are_forgotten() {
+fn idle_conversations_are_evicted() {
     let mut rig = Rig::open(Config::default(), HomePlacement::PerDatabase, &["b"]);
     rig.now = rig.home.deadline().unwrap().0;
     rig.event(Event::Timer);
     assert_eq!(rig.home.conversations(), 0);
 }
 
-/// A room whose members are known, and what its home tells of what is stored there.
+/// A home with one loaded room, for observing its deliveries.
 struct RoomRig {
     rig: Rig,
     lane: LaneId,
@@ -395,7 +395,8 @@ impl RoomRig {
         }
     }
 
-    /// Submits so many messages, and has the database answer with these verdicts; what is delivered to whom.
+    /// Submits one message per verdict and commits them with these verdicts. Returns the delivered `seq`s with their
+    /// recipients.
     fn verdicts(&mut self, verdicts: Vec<Verdict>) -> Vec<(Vec<u64>, Vec<String>)> {
         let mut effects = Vec::new();
         for number in 0..verdicts.len() {
@@ -417,7 +418,7 @@ impl RoomRig {
         }
         let mut told = Vec::new();
         let mut verdicts = verdicts.into_iter();
-        // What came while a transaction was under way goes with the next one.
+        // Submissions that arrived during a transaction go into the next one.
         while let Some((request, batches)) = running(&effects) {
             self.version = self.version.next();
             let outcome = ConversationOutcome::Done {
@@ -480,7 +481,7 @@ fn stored_in_room(seq: u64, moves: Option<RoomMove>, audience: &[&str]) -> Verdi
 }
 
 #[test]
-fn what_a_room_has_already_goes_to_who_was_in_it_then_if_that_is_known() {
+fn duplicate_room_entry_goes_to_its_members_at_the_time_if_known() {
     let mut room = RoomRig::with(&["a", "b"]);
     room.verdicts(vec![stored_in_room(
         10,

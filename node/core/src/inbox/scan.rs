@@ -46,13 +46,11 @@ pub struct Scan {
 /// An event in the local log.
 #[derive(Debug, Clone)]
 pub struct LoggedEvent {
-    /// Its identity.
     pub event: EventRef,
-    /// Its dependencies.
     pub deps: Vec<EventRef>,
     /// The log's heads after it.
     pub heads: Vec<EventRef>,
-    /// Its place in the log.
+    /// The position in the log.
     pub seq: Seq,
 }
 

@@ -31,7 +31,8 @@ impl Needle {
     }
 }
 
-/// Only the lower case of a sigma depends on its neighbours, which a substring may lack.
+/// Lowercases text for matching. Final sigma is normalised, because it is the only lower case that depends on
+/// neighbouring characters, which a substring may lack.
 fn folded(text: &str) -> String {
     let lower = text.to_lowercase();
     match lower.contains('ς') {
@@ -91,7 +92,7 @@ fn checksum(content: &[u8], search: &[u8]) -> [u8; 4] {
     (xxh3_64_with_seed(content, xxh3_64_with_seed(search, 0)) as u32).to_be_bytes()
 }
 
-/// What a search needs next.
+/// The next step of a search.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<'a, T> {
     /// Scan a conversation backwards from a `mid` inclusive, and call [`Search::scanned`].

@@ -9,7 +9,7 @@ pub const PAGE_ENTRIES: usize = 64;
 /// The most bytes of entries in a page.
 pub const PAGE_BYTES: u64 = 64 << 10;
 
-/// How many logs that have not arrived here a reader's position may keep.
+/// The maximum number of logs in a reader's position that have not been replicated here yet.
 const UNKNOWN_LOGS_MAX: usize = 8;
 
 /// A part of one log.
@@ -17,9 +17,9 @@ const UNKNOWN_LOGS_MAX: usize = 8;
 pub struct Span {
     /// The log.
     pub origin: u8,
-    /// It starts after this `seq`.
+    /// Exclusive lower bound.
     pub after: u64,
-    /// It ends with this `seq`.
+    /// Inclusive upper bound.
     pub through: u64,
 }
 
@@ -92,13 +92,11 @@ pub fn page_length(sizes: impl Iterator<Item = u64>) -> usize {
 /// A mailbox's state and some of its entries, on their way to another data centre.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shipment {
-    /// The mailbox.
     pub id: MailboxId,
     /// The sender's state.
     pub mailbox: Mailbox,
     /// The entries directly follow this position.
     pub after: Position,
-    /// The entries.
     pub entries: Vec<Entry>,
 }
 

@@ -1,16 +1,16 @@
-//! Places in a mailbox's logs.
+//! Positions in a mailbox's logs.
 
 use serde::{Deserialize, Serialize};
 
 /// The bits of an encoded stamp below its origin.
 const SEQ_BITS: u32 = 56;
 
-/// The place of an entry. Stamps are ordered causally.
+/// The position of an entry. Stamps are ordered causally.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp {
-    /// It grows within a log, with gaps.
+    /// Increases within a log, with gaps.
     pub seq: u64,
-    /// The data centre that took the put, or 0.
+    /// The data centre that accepted the put, or 0.
     pub origin: u8,
 }
 

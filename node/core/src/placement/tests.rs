@@ -113,9 +113,9 @@ fn any_view() -> impl Strategy<Value = View> {
 }
 
 proptest! {
-    /// When a node leaves, only what it held goes elsewhere.
+    /// When a node leaves, only the keys that it owned move.
     #[test]
-    fn a_leaving_node_moves_only_its_own(view in any_view(), key in any::<[u8; 4]>(), which in 0usize..8) {
+    fn leaving_node_moves_only_its_own_keys(view in any_view(), key in any::<[u8; 4]>(), which in 0usize..8) {
         let before = best(&key, &view).unwrap().name.clone();
         let gone = view.nodes()[which % view.nodes().len()].name.clone();
         let rest = View::new(view.nodes().iter().filter(|node| node.name != gone).cloned().collect());
@@ -126,9 +126,9 @@ proptest! {
         }
     }
 
-    /// Two different owners, in two zones whenever there are two.
+    /// The two owners differ, and are in different zones if there are several.
     #[test]
-    fn owners_are_two_and_apart(view in any_view(), shard in 0u16..SHARD_COUNT) {
+    fn shard_owners_are_distinct_and_in_different_zones(view in any_view(), shard in 0u16..SHARD_COUNT) {
         let owners = shard_owners(ShardId(shard), &view);
         prop_assert_eq!(owners.len(), view.nodes().len().min(SHARD_REPLICAS));
         prop_assert_eq!(Some(&owners[0]), best(&ShardId(shard).to_bytes(), &view).map(|node| &node.name));

@@ -1,27 +1,27 @@
-//! How many sessions an account may have at once over the whole cluster: decided from what the registry knows of it.
+//! Cluster-wide limits on an account's concurrent sessions, decided from its entries in the registry.
 //!
-//! Before a login [`DeviceLimits::admit`] says whether there is room or somebody to yield. After the registration the
-//! account's primary says by [`DeviceLimits::excess`] who yields. So two logins at once on two nodes, which do not know
-//! of each other, end within the limits as well, and so do the halves of a cluster that was cut in two.
+//! Before a login, [`DeviceLimits::admit`] checks that there is room or that a session can be evicted. After the
+//! registration, the account's primary picks the sessions to evict with [`DeviceLimits::excess`]. So the limits also
+//! hold after concurrent logins on two nodes, and after a network partition heals.
 
 use std::fmt;
 
 use crate::id::DeviceClass;
 use crate::presence::SessionEntry;
 
-/// Most sessions of an account.
+/// The limits on an account's sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeviceLimits {
-    /// Of all classes together; at least one.
+    /// The limit over all classes; at least 1.
     pub per_account: usize,
-    /// Of one class; at least one.
+    /// The limit per class; at least 1.
     pub per_class: usize,
-    /// A login takes nobody's place so soon after the account's login before, in milliseconds: two devices that throw
-    /// each other out again and again are slowed down by it.
+    /// A login cannot evict a session within this many milliseconds of the account's previous login. This slows down
+    /// two devices that keep evicting each other.
     pub login_interval_ms: u64,
 }
 
-/// Which limit is reached.
+/// The limit that was reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeviceLimit {
     /// Sessions of the account.
@@ -39,18 +39,17 @@ impl fmt::Display for DeviceLimit {
     }
 }
 
-/// A login has to wait: the limit is reached and the login before was a moment ago. Nothing changed.
+/// A login must wait, because a limit is reached and the previous login was too recent. Nothing changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("reached the limit of {limit}; the oldest can be evicted in {wait_ms} ms")]
 pub struct TooManyDevices {
-    /// Which limit.
     pub limit: DeviceLimit,
-    /// After this time the oldest session yields, in milliseconds.
+    /// The milliseconds until the oldest session can be evicted.
     pub wait_ms: u64,
 }
 
 impl DeviceLimits {
-    /// The limit that keeps another session of that class from beginning without somebody yielding.
+    /// Returns the limit, if any, that another session of this class would exceed.
     #[must_use]
     pub fn reached(&self, known: &[SessionEntry], class: DeviceClass) -> Option<DeviceLimit> {
         let of_class = known.iter().filter(|entry| entry.class == class).count();
@@ -63,11 +62,11 @@ impl DeviceLimits {
         }
     }
 
-    /// Whether another session of that class may begin, given the account's live sessions: when it logs in by the
-    /// account's own reckoning, which goes on from the newest session known, whatever this node's clock says.
+    /// Checks whether another session of this class may start, given the account's live sessions. Returns its login
+    /// time, which is later than that of the newest known session even if this node's clock is behind.
     ///
     /// # Errors
-    /// [`TooManyDevices`] when somebody would have to yield too soon.
+    /// [`TooManyDevices`] if a session would have to be evicted too soon after the previous login.
     pub fn admit(
         &self,
         known: &[SessionEntry],
@@ -86,14 +85,14 @@ impl DeviceLimits {
         Ok(now_ms.max(after_newest))
     }
 
-    /// Whether a login was so short a time ago that its session yields to nobody. One far in the future is one by a wrong
-    /// clock and keeps nobody away.
+    /// Returns whether a login is too recent to allow an eviction. A login far in the future comes from a wrong clock,
+    /// and does not count.
     #[must_use]
     pub fn is_recent(&self, logged_in_ms: u64, now_ms: u64) -> bool {
         logged_in_ms.abs_diff(now_ms) < self.login_interval_ms
     }
 
-    /// The sessions that yield: of each class and then of all the oldest, as many as there are too many. Sessions in other
+    /// Returns the sessions to evict: the oldest beyond the limit of their class or of the account. Sessions in other
     /// data centres do not count.
     #[must_use]
     pub fn excess(&self, mut sessions: Vec<SessionEntry>) -> Vec<SessionEntry> {

@@ -30,7 +30,6 @@ pub enum StoreEvent {
         from: NodeName,
         /// The request's number.
         request: u64,
-        /// The sessions.
         sessions: Vec<Written>,
     },
     /// A heartbeat was applied; see [`OwnerEvent::Heartbeat`](super::OwnerEvent::Heartbeat).

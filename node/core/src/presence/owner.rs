@@ -1,4 +1,4 @@
-//! A node's part as owner of shards.
+//! The presence shards that a node owns.
 
 mod change;
 mod departures;
@@ -29,28 +29,28 @@ pub struct Owner {
     /// With an external store, shards hold no entries and only record whether they are complete.
     shards: BTreeMap<ShardId, Shard>,
     renewals: Renewals,
-    /// Where accounts have so many entries that somebody may have to yield.
+    /// Accounts with enough entries that they may exceed a device limit.
     crowded: BTreeSet<AccountPlace>,
     /// Accounts in the external store that exceeded a device limit since the last sweep.
     over_limit: BTreeSet<AccountId>,
-    /// There may be entries whose node is not in the view: else a sweep need not read them all.
+    /// Whether there may be entries whose node is not in the view. Otherwise a sweep need not scan all entries.
     strangers: bool,
-    /// Nodes that named all their sessions under the present view, all of which are here.
+    /// Nodes that have listed all their sessions under the current view, with none missing here.
     heard: BTreeSet<NodeName>,
     /// With an external store: nodes whose whole list is present, but was sent under another view than this node's.
     heard_early: BTreeMap<NodeName, ViewHash>,
-    /// Nodes of whose running list something was missing here.
+    /// Nodes whose heartbeat list in progress had sessions that are missing here.
     missed: BTreeSet<NodeName>,
-    /// Sessions that ended while a snapshot was under way: it must not bring them back.
+    /// Sessions that ended recently, so that a snapshot in flight does not restore them.
     removed: BTreeSet<SessionId>,
-    /// Owners that renewed sessions which are not here: something of theirs was lost.
+    /// Owners that renewed sessions which are missing here, which means that some of their writes were lost.
     behind: BTreeSet<NodeName>,
     departures: Departures,
     sweep_at: Moment,
 }
 
 impl Owner {
-    /// The owner on node `name`, empty and certain of nothing.
+    /// Creates the owner on node `name`, with empty and incomplete shards.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>, now: Moment) -> Self {
         let mut owner = Self {
@@ -71,12 +71,12 @@ impl Owner {
             departures: Departures::default(),
             sweep_at: now.plus_ms(config.heartbeat_ms),
         };
-        // Nobody to ask for a snapshot yet: the first heartbeats of all nodes make it complete.
+        // There is no owner to request a snapshot from yet. The first heartbeats of all nodes complete the shards.
         owner.change_view(now, view, &mut Vec::new());
         owner
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: OwnerEvent, effects: &mut Vec<OwnerEffect>) {
         match event {
             OwnerEvent::Register {
@@ -124,16 +124,16 @@ impl Owner {
         self.change_view(now, view, effects);
     }
 
-    /// When [`OwnerEvent::Timer`] is due.
+    /// Returns when [`OwnerEvent::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         earliest(Some(self.sweep_at), self.departures.look_at)
     }
 
-    /// What this owner says about an account.
+    /// Looks up an account's sessions.
     #[must_use]
     pub fn lookup(&self, now: Moment, account: &AccountId) -> Lookup {
-        // A large room asks for all its members: each is hashed once.
+        // Hash the account only once, because a large room looks up all its members.
         let place = placement::of_account(account);
         let Some(shard) = self.shards.get(&place.shard()) else {
             return Lookup::Unknown { seen: Vec::new() };
@@ -159,8 +159,8 @@ impl Owner {
         }
     }
 
-    /// The account's sessions that live on nodes of the view, those on their way out included: they are delivered to until
-    /// they are closed.
+    /// Returns the account's unexpired sessions on nodes of the view. Draining nodes count, because their sessions
+    /// receive messages until they are closed.
     fn live(
         &self,
         now: Moment,
@@ -175,7 +175,7 @@ impl Owner {
         live.cloned().collect()
     }
 
-    /// Sessions held, expired ones included.
+    /// Returns the number of sessions held, including expired ones.
     #[must_use]
     pub fn len(&self) -> usize {
         self.renewals.len()
@@ -187,7 +187,7 @@ impl Owner {
         self.renewals.is_empty()
     }
 
-    /// Live entries held, whatever they are worth; for status and for the simulator's checker.
+    /// Returns all unexpired entries, even of incomplete shards. Used for status and by the simulator's checker.
     pub fn entries(&self, now: Moment) -> impl Iterator<Item = (&AccountId, &SessionEntry)> {
         let held = self.shards.values().flat_map(Shard::registrations);
         let live = held.filter(move |held| self.renewals.is_live(now, held.entry.session));
@@ -217,7 +217,7 @@ impl Owner {
         }
     }
 
-    /// Entries that expired or whose node left the view are gone.
+    /// Removes the entries that have expired or whose node has left the view.
     fn sweep(&mut self, now: Moment) {
         let mut dropped = Vec::new();
         for (session, place) in self.renewals.take_expired(now) {
@@ -247,7 +247,7 @@ impl Owner {
         };
         let entry = &mut registration.entry;
         match self.view.get(&entry.node) {
-            // Each entry came with a copy of the name.
+            // Share the view's allocation of the name, instead of keeping one copy per entry.
             Some(node) => entry.node = node.name.clone(),
             None => self.strangers = true,
         }
@@ -262,7 +262,7 @@ impl Owner {
     }
 }
 
-/// Writes to pass on, by owner.
+/// Writes to replicate, by owner.
 #[derive(Debug, Default)]
 struct Outgoing(BTreeMap<NodeName, Replication>);
 

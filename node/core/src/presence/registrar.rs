@@ -1,4 +1,4 @@
-//! A node's part as the node of sessions: registers them with their owners and keeps saying that they live.
+//! Registers a node's sessions with their presence owners, and renews them with heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use crate::presence::{Config, RegistrarEffect, RegistrarEvent, Registration};
 use crate::time::{Moment, earliest};
 use crate::view::View;
 
-/// Sessions are registered anew in portions, this many milliseconds apart.
+/// The interval between batches of re-registrations, in milliseconds.
 const PORTION_MS: u64 = 100;
 
 #[derive(Debug)]
 struct Held {
     registration: Registration,
-    /// The owner that has it, or has been asked to.
+    /// The owner that holds the session, or to which its registration was sent.
     at: Option<NodeName>,
 }
 
@@ -25,20 +25,20 @@ struct Asked {
     until: Moment,
 }
 
-/// The sessions of a node.
+/// The registration state of one node's sessions.
 #[derive(Debug)]
 pub struct Registrar {
     config: Config,
     name: NodeName,
     view: Arc<View>,
     sessions: BTreeMap<SessionId, Held>,
-    /// Registrations under way.
+    /// Registrations in flight, by request ID.
     asked: BTreeMap<u64, Asked>,
-    /// To be registered anew, in portions.
+    /// Sessions to register again, in batches.
     backlog: BTreeSet<SessionId>,
     next_portion: Moment,
     heartbeat_at: Moment,
-    /// The view changed: say everything as soon as the backlog is empty.
+    /// Set after a view change: send a complete heartbeat as soon as the backlog is empty.
     say_all: bool,
     /// See [`Self::take_failure`].
     has_failure: bool,
@@ -46,7 +46,7 @@ pub struct Registrar {
 }
 
 impl Registrar {
-    /// The registrar of node `name`, without sessions.
+    /// Creates the registrar of node `name`.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>, now: Moment) -> Self {
         Self {
@@ -64,7 +64,7 @@ impl Registrar {
         }
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: RegistrarEvent, effects: &mut Vec<RegistrarEffect>) {
         match event {
             RegistrarEvent::SessionOpened(registration) => self.opened(now, [registration], effects),
@@ -103,7 +103,7 @@ impl Registrar {
         }
     }
 
-    /// When [`RegistrarEvent::Timer`] is due.
+    /// Returns when [`RegistrarEvent::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         let portion = (!self.backlog.is_empty()).then_some(self.next_portion);
@@ -111,7 +111,7 @@ impl Registrar {
         earliest(Some(self.heartbeat_at), earliest(portion, answer))
     }
 
-    /// Sessions of this node.
+    /// Returns the number of sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.sessions.len()
@@ -123,7 +123,7 @@ impl Registrar {
         self.sessions.is_empty()
     }
 
-    /// Sessions that no owner has taken yet since they came, or since the view changed.
+    /// Returns the number of sessions that no owner has accepted since their login or the last view change.
     #[must_use]
     pub fn unregistered(&self) -> usize {
         self.backlog.len()
@@ -183,7 +183,7 @@ impl Registrar {
         self.lost(now, sessions, self.config.retry_ms);
     }
 
-    /// These are not registered (any more): again, after a wait.
+    /// Queues sessions that are not registered for another attempt after `wait_ms`.
     fn lost(&mut self, now: Moment, sessions: Vec<SessionId>, wait_ms: u64) {
         if sessions.is_empty() {
             return;
@@ -233,7 +233,8 @@ impl Registrar {
             self.next_portion = now.plus_ms(PORTION_MS);
             self.register(now, portion, effects);
         }
-        // Everything is said only when everything has been sent before: streams keep the order.
+        // After a view change the heartbeat waits until all registrations are sent, so that it follows them on the
+        // ordered streams.
         let ready = !self.say_all || self.backlog.is_empty();
         if self.heartbeat_at <= now && ready {
             self.say_all = false;
@@ -280,7 +281,8 @@ impl Registrar {
         }
     }
 
-    /// To every node of the view, also those that own nothing of ours: they learn that they miss nothing.
+    /// Sends heartbeats to every node of the view. An empty one tells an owner that it lacks none of this node's
+    /// sessions.
     fn heartbeat(&mut self, effects: &mut Vec<RegistrarEffect>) {
         let mut by_owner: BTreeMap<&NodeName, Vec<SessionId>> = self
             .view
@@ -311,7 +313,7 @@ impl Registrar {
         }
     }
 
-    /// The node whose sessions these are.
+    /// Returns this node's name.
     #[must_use]
     pub fn name(&self) -> &NodeName {
         &self.name

@@ -1,4 +1,4 @@
-//! One shard as one owner has it.
+//! One owner's copy of a presence shard.
 
 use std::ops::Range;
 
@@ -6,9 +6,10 @@ use crate::id::{AccountId, SessionId};
 use crate::placement::{self, AccountPlace};
 use crate::presence::{Registration, SessionEntry};
 
-/// Room for more than so many times what is held is given back.
+/// The vector shrinks when its capacity exceeds its length by this factor.
 const SPARE_FACTOR: usize = 4;
-/// A full shard grows by one in so many. A vector doubles by itself, and of all that presence takes half would be empty.
+/// A full shard grows by its length divided by this. The default doubling would leave up to half of the registry's
+/// memory unused.
 const GROWTH_DIVISOR: usize = 8;
 
 #[derive(Debug, Clone)]
@@ -18,26 +19,27 @@ struct Held {
 }
 
 impl Held {
-    /// Names are compared only where places are equal.
+    /// Returns the sort key. Names are compared only if the hashes are equal.
     fn key(&self) -> (AccountPlace, &AccountId) {
         (self.place, &self.registration.account)
     }
 }
 
-/// The sessions of a shard's accounts, and for which half of them this owner can be certain.
+/// The sessions of a shard's accounts, and whether each half of the shard is complete.
 ///
 /// The halves are those of [`placement::writer`]: each owner is the primary of one.
 #[derive(Debug, Default)]
 pub struct Shard {
-    /// By place and account, and for one account in the order in which they came. A shard has few: in a tree each would
-    /// cost several times its size.
+    /// Sorted by hash and account, and within an account by arrival. A shard has few entries, and a tree would use
+    /// several times their size.
     held: Vec<Held>,
-    /// Per half: has been its primary without interruption and heard of everything.
+    /// Whether each half is complete: this owner has been its primary without interruption, and has received all its
+    /// sessions.
     certain: [bool; placement::SHARD_REPLICAS],
 }
 
 impl Shard {
-    /// Whether this owner is certain about a half.
+    /// Returns whether a half is complete.
     #[must_use]
     pub fn is_certain(&self, half: usize) -> bool {
         self.certain.get(half).copied().unwrap_or_default()
@@ -49,7 +51,7 @@ impl Shard {
         }
     }
 
-    /// Where the entries of an account stand, or would stand.
+    /// Returns the index range of an account's entries, or their insertion point.
     fn range(&self, place: AccountPlace, account: &AccountId) -> Range<usize> {
         let begin = self.held.partition_point(|held| held.key() < (place, account));
         let behind = self.held[begin..]
@@ -63,7 +65,7 @@ impl Shard {
         !self.range(place, account).is_empty()
     }
 
-    /// Where the entries of all accounts of a place stand.
+    /// Returns the index range of the entries of all accounts with this hash.
     fn range_at(&self, place: AccountPlace) -> Range<usize> {
         let begin = self.held.partition_point(|held| held.place < place);
         let behind = self.held[begin..].iter().take_while(|held| held.place == place);
@@ -75,7 +77,7 @@ impl Shard {
         range.find(|at| self.held[*at].registration.entry.session == session)
     }
 
-    /// Adds or replaces an entry; an entry of a lower generation than the one held changes nothing.
+    /// Adds or replaces an entry. Returns `false`, with nothing changed, if a higher generation is stored.
     pub fn upsert(&mut self, place: AccountPlace, registration: Registration) -> bool {
         let entry = &registration.entry;
         let Some(at) = self.find(place, &registration.account, entry.session) else {
@@ -94,7 +96,7 @@ impl Shard {
         counts
     }
 
-    /// Takes an entry away, unless a higher generation of the session is here.
+    /// Removes an entry, unless a higher generation of the session is stored. Returns whether it was removed.
     pub fn remove(&mut self, place: AccountPlace, registration: &Registration) -> bool {
         let entry = &registration.entry;
         let found = self
@@ -106,7 +108,7 @@ impl Shard {
         found.is_some()
     }
 
-    /// Takes away the entry of a session that nobody renewed.
+    /// Removes the entry of an expired session.
     pub(super) fn expire(&mut self, place: AccountPlace, session: SessionId) -> Option<Registration> {
         let mut range = self.range_at(place);
         let at = range.find(|at| self.held[*at].registration.entry.session == session)?;
@@ -125,7 +127,7 @@ impl Shard {
         }
     }
 
-    /// The entries of an account.
+    /// Returns the entries of an account.
     pub fn get(
         &self,
         place: AccountPlace,
@@ -135,13 +137,13 @@ impl Shard {
         entries.map(|held| &held.registration.entry)
     }
 
-    /// The accounts of the entries at a place, once per entry; nearly always it is one account.
+    /// Returns the account of each entry with this hash. They are nearly always the same account.
     pub(super) fn accounts_at(&self, place: AccountPlace) -> impl ExactSizeIterator<Item = &AccountId> {
         let entries = self.held[self.range_at(place)].iter();
         entries.map(|held| &held.registration.account)
     }
 
-    /// Takes away the entries that fail the test.
+    /// Removes and returns the entries for which `keep` returns `false`.
     pub(super) fn drop_unless(&mut self, keep: impl Fn(&SessionEntry) -> bool) -> Vec<Registration> {
         let dropped = self.held.extract_if(.., |held| !keep(&held.registration.entry));
         let dropped = dropped.map(|held| held.registration).collect();
@@ -149,7 +151,6 @@ impl Shard {
         dropped
     }
 
-    /// Everything here.
     pub(super) fn registrations(&self) -> impl Iterator<Item = &Registration> {
         self.held.iter().map(|held| &held.registration)
     }

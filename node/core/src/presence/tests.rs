@@ -3,7 +3,7 @@ use crate::fixture::{node, view, view_with_leaving};
 use crate::placement;
 use crate::time::Moment;
 
-/// An account whose primary in a view is the node.
+/// Returns an account whose primary in `view` is the given node.
 fn account_of(primary: &str, view: &View) -> AccountId {
     (0..)
         .map(|number| AccountId::new(format!("a{number}")).unwrap())
@@ -65,7 +65,7 @@ fn complete(name: &str, view: &Arc<View>) -> Owner {
 }
 
 #[test]
-fn nobody_is_certain_only_when_every_node_has_reported() {
+fn offline_is_certain_only_after_every_node_has_reported() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let mut owner = Owner::new(Config::default(), node("n0"), view.clone(), Moment(0));
@@ -85,7 +85,7 @@ fn nobody_is_certain_only_when_every_node_has_reported() {
 }
 
 #[test]
-fn a_report_with_something_missing_does_not_complete() {
+fn heartbeat_with_missing_sessions_leaves_shards_incomplete() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let mut owner = Owner::new(Config::default(), node("n0"), view.clone(), Moment(0));
@@ -104,7 +104,7 @@ fn a_report_with_something_missing_does_not_complete() {
 }
 
 #[test]
-fn the_primary_takes_writes_and_passes_them_on() {
+fn primary_accepts_and_replicates_writes() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let (mut primary, mut follower) = (complete("n0", &view), complete("n1", &view));
@@ -151,7 +151,7 @@ fn entries_expire_and_leave_with_their_node() {
 }
 
 #[test]
-fn sessions_of_a_node_on_its_way_out_are_found_until_it_has_gone() {
+fn sessions_of_a_draining_node_are_found_until_it_leaves() {
     let all = view(&["n0", "n1", "n2"]);
     let draining = view_with_leaving(&["n0", "n1"], &["n2"]);
     let account = account_of("n0", &draining);
@@ -161,7 +161,7 @@ fn sessions_of_a_node_on_its_way_out_are_found_until_it_has_gone() {
     };
     let mut owner = Owner::new(Config::default(), node("n0"), all, Moment(0));
     run(&mut owner, 1, OwnerEvent::ViewChanged(draining.clone()));
-    // It names its sessions to those that have taken over its shards, as every node does.
+    // Like any other node, it registers its sessions with the owners that took over its shards.
     let effects = register(&mut owner, 2, registration(&account, 1, "n2", 1));
     assert!(matches!(&effects[..], [.., OwnerEffect::Registered { refused, .. }] if refused.is_empty()));
     for from in ["n0", "n1"] {
@@ -179,7 +179,7 @@ fn sessions_of_a_node_on_its_way_out_are_found_until_it_has_gone() {
 }
 
 #[test]
-fn of_two_generations_the_higher_counts() {
+fn higher_generation_wins() {
     let view = view(&["n0"]);
     let account = account_of("n0", &view);
     let mut owner = complete("n0", &view);
@@ -207,7 +207,7 @@ fn of_two_generations_the_higher_counts() {
 }
 
 #[test]
-fn a_new_primary_warms_up_from_a_certain_one() {
+fn new_primary_warms_up_from_a_complete_snapshot() {
     let before = view(&["n0"]);
     let after = view(&["n0", "n1"]);
     let account = account_of("n1", &after);
@@ -257,7 +257,7 @@ fn a_new_primary_warms_up_from_a_certain_one() {
 }
 
 #[test]
-fn giving_up_forgets_everything_and_is_certain_of_nothing() {
+fn giving_up_empties_shards_and_marks_them_incomplete() {
     let view = view(&["n0"]);
     let account = account_of("n0", &view);
     let mut owner = complete("n0", &view);
@@ -311,7 +311,7 @@ fn refused_unanswered_and_missing_sessions_are_registered_again() {
         [RegistrarEffect::Register { request, .. }] => *request,
         other => panic!("{other:?}"),
     };
-    // No answer within a second, and a little wait.
+    // The request times out after a second, and the retry delay follows.
     tell(&mut registrar, 1_000, RegistrarEvent::Timer);
     let request = again(&tell(&mut registrar, 1_200, RegistrarEvent::Timer));
     tell(
@@ -339,7 +339,7 @@ fn refused_unanswered_and_missing_sessions_are_registered_again() {
 }
 
 #[test]
-fn a_new_view_registers_in_portions_and_then_says_everything() {
+fn view_change_registers_in_batches_and_then_sends_a_heartbeat() {
     let config = Config {
         reregister_per_100ms: 2,
         ..Config::default()
@@ -401,7 +401,7 @@ fn imported_sessions_are_registered_and_unregistered_in_batches() {
 }
 
 #[test]
-fn long_lists_are_said_in_parts() {
+fn long_heartbeat_is_split_into_parts() {
     let config = Config {
         max_batch: 2,
         ..Config::default()
@@ -434,7 +434,7 @@ fn yielding(effects: &[OwnerEffect]) -> Vec<(NodeName, Vec<SessionId>)> {
     told.collect()
 }
 
-/// Accounts may have one session.
+/// Returns a configuration that allows one session per account.
 fn one_device() -> Config {
     Config {
         devices: Some(DeviceLimits {
@@ -447,14 +447,14 @@ fn one_device() -> Config {
 }
 
 #[test]
-fn who_has_not_heard_that_it_yields_is_told_with_its_heartbeats() {
+fn lost_eviction_is_repeated_at_the_next_heartbeat() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let mut primary = Owner::new(one_device(), node("n0"), view.clone(), Moment(0));
     register(&mut primary, 0, registration(&account, 7, "n1", 1));
     let told = yielding(&register(&mut primary, 0, registration(&account, 8, "n0", 1)));
     assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
-    // That was lost, and the session goes on.
+    // The eviction was lost, so the session is still renewed.
     for (from, session) in [("n0", 8), ("n1", 7)] {
         let told = yielding(&run(&mut primary, 1_000, heartbeat(from, &view, &[session])));
         assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
@@ -470,19 +470,19 @@ fn who_has_not_heard_that_it_yields_is_told_with_its_heartbeats() {
 }
 
 #[test]
-fn the_primary_tells_the_oldest_session_to_yield_wherever_it_is() {
+fn primary_evicts_the_oldest_session_on_any_node() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let config = one_device();
     let mut primary = Owner::new(config, node("n0"), view.clone(), Moment(0));
-    // Sessions of these tests have logged in at the moment that is their number.
+    // In these tests, a session's login time equals its number.
     assert_eq!(
         yielding(&register(&mut primary, 0, registration(&account, 7, "n1", 1))),
         []
     );
     let told = yielding(&register(&mut primary, 0, registration(&account, 8, "n0", 1)));
     assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
-    // Of two that did not know of each other the older one goes, also when it is registered last.
+    // Of two concurrent logins the older is evicted, even if it is registered last.
     let told = yielding(&register(&mut primary, 0, registration(&account, 6, "n1", 1)));
     assert_eq!(told, [(node("n1"), vec![SessionId(7), SessionId(6)])]);
     run(
@@ -502,7 +502,7 @@ fn the_primary_tells_the_oldest_session_to_yield_wherever_it_is() {
 }
 
 #[test]
-fn a_session_on_a_dead_node_takes_nobodys_place() {
+fn session_on_a_failed_node_evicts_no_other() {
     let both = view(&["n0", "n1"]);
     let account = account_of("n0", &both);
     let mut primary = complete("n0", &both);
@@ -515,7 +515,7 @@ fn a_session_on_a_dead_node_takes_nobodys_place() {
 }
 
 #[test]
-fn an_entry_from_outside_the_view_goes_with_the_next_sweep() {
+fn entry_of_a_node_outside_the_view_is_removed_by_the_next_sweep() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let mut follower = complete("n1", &view);
@@ -539,11 +539,11 @@ fn an_entry_from_outside_the_view_goes_with_the_next_sweep() {
 }
 
 #[test]
-fn accounts_whose_ids_have_one_hash_are_told_apart() {
+fn accounts_with_colliding_hashes_stay_separate() {
     let view = view(&["n0"]);
     let (one, other) = (
         account_of("n0", &view),
-        AccountId::new("whoever has the same hash").unwrap(),
+        AccountId::new("another account with the same hash").unwrap(),
     );
     let place = placement::of_account(&one);
     let mut shard = Shard::default();

@@ -1,4 +1,4 @@
-//! The coordinator's event loop: what it waits for, and when it may act. [`super::transitions`] decides the action.
+//! The coordinator's event loop: its waits and timers. [`super::transitions`] decides each action.
 
 use super::cutover::Cutover;
 use super::pacing::Chunk;
@@ -67,7 +67,7 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// A coordinator that does not lead.
+    /// Creates an inactive coordinator.
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
@@ -76,13 +76,13 @@ impl Coordinator {
         }
     }
 
-    /// How far it is; `None` while it does not lead.
+    /// Returns the progress, or `None` while this node does not lead.
     #[must_use]
     pub fn progress(&self) -> Option<&Progress> {
         self.running.as_ref().map(|running| &running.progress)
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         let continues = match (event, &mut self.running) {
             (
@@ -126,7 +126,7 @@ impl Coordinator {
         }
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         self.running.as_ref()?.deadline()

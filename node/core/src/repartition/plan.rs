@@ -1,4 +1,4 @@
-//! What a repartition moves, and the settings that an administrator can change while it runs.
+//! The plan of a repartition, and the settings that an administrator can change while it runs.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,12 +8,13 @@ use crate::map::HomePlacement;
 /// Longest rollback window: 7 days.
 pub const MAX_ROLLBACK_WINDOW_SECONDS: u32 = 7 * 24 * 60 * 60;
 
-/// Fields that the first release does not know are omitted at their default, so a plain split encodes as it did there.
+/// Selects the fields to omit. Those that the first release does not know are omitted at their default, so a plain
+/// split encodes as it did there.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Names a repartition; made by whoever asks for it, so that asking twice is asking once.
+/// Identifies a repartition. The requester chooses it, which makes the request idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct OperationId(pub String);
 
@@ -44,20 +45,19 @@ pub enum Direction {
     Reverse,
 }
 
-/// What is to be moved.
+/// The slots that a repartition moves, and between which databases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Its name.
     pub operation: OperationId,
     /// First slot that moves.
     pub from: Slot,
-    /// First slot behind those that move.
+    /// The first slot after those that move.
     pub until: Slot,
-    /// Where they are.
+    /// The database that holds the slots.
     pub source: DatabaseName,
-    /// The epoch of their range there.
+    /// The epoch of their range in the source.
     pub source_epoch: Epoch,
-    /// Where they go.
+    /// The database to which they move.
     pub target: DatabaseName,
     /// The epoch the moved range will have.
     pub target_epoch: Epoch,

@@ -4,16 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, Settings, is_default};
 
-/// How far a repartition is.
+/// The phase of a repartition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// The target is made ready: schema, fence row `incoming`, no rows of the range.
+    /// The target is prepared: it gets the schema and an `incoming` fence row, and has no rows of the range.
     Preparing,
-    /// The source's fence row says "being copied", so that every writer keeps the change table.
+    /// The source's fence row is marked as being copied, so that every writer maintains the change table.
     Marking,
     /// Rows are copied in key order.
     Copying,
-    /// What changed meanwhile is copied, until little is left.
+    /// Rows that changed during the copy are copied, until few are left.
     CatchingUp,
     /// Counts and checksums are compared; then the changes made meanwhile are copied.
     Verifying,
@@ -21,7 +21,7 @@ pub enum Phase {
     ReadyToCutOver,
     /// Writes pause: closing, draining the change table, moving.
     CuttingOver,
-    /// The source says `moved`; the target is opened and the map published.
+    /// The source's fence is `moved`. The target is opened and the map published.
     Publishing,
     /// The target serves the range, the rollback window is open, and changes are copied back to the source.
     Switched,
@@ -31,11 +31,10 @@ pub enum Phase {
     Joining,
     /// The source's rows of the range are deleted.
     Cleaning,
-    /// Done.
     Completed,
-    /// Cancelled or failed: the source's mark and the target's rows are taken away.
+    /// Cancelled or failed: the source's mark and the target's rows are being removed.
     Undoing(Ending),
-    /// Given up; the source has everything.
+    /// Cancelled or failed, and undone. The source has all the data.
     Ended(Ending),
     /// The range is returning to the source.
     RollingBack(Rollback),
@@ -61,20 +60,20 @@ pub enum Rollback {
 /// Why a repartition did not complete.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ending {
-    /// Somebody cancelled it.
+    /// An administrator cancelled it.
     Canceled,
-    /// It cannot succeed.
+    /// It failed permanently, for this reason.
     Failed(String),
 }
 
 impl Phase {
-    /// Whether nothing more will happen.
+    /// Returns whether the repartition has finished.
     #[must_use]
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Completed | Self::Ended(_) | Self::RolledBack)
     }
 
-    /// Whether it can still be cancelled: not once the source may say `moved`.
+    /// Returns whether it can be cancelled, which ends once the source's fence may be `moved`.
     #[must_use]
     pub fn can_cancel(&self) -> bool {
         matches!(
@@ -102,16 +101,14 @@ impl Phase {
     }
 }
 
-/// All there is to know to go on after a crash.
+/// Everything needed to resume a repartition after a crash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// What is moved.
     pub plan: Plan,
-    /// How far.
     pub phase: Phase,
-    /// Rows copied so far; the place in the key order is kept by the target database itself.
+    /// Rows copied so far. The target database stores the copy's checkpoint.
     pub rows_copied: u64,
-    /// Cut-overs begun; each has its own `closing(n)`.
+    /// The number of cutovers begun. Each has its own `closing(n)`.
     pub cutovers: u32,
     /// Verifications that found a difference.
     pub mismatches: u32,
@@ -138,14 +135,14 @@ pub struct Statistics {
     pub rows_estimated: u64,
     /// Rows compared by the last verification.
     pub rows_verified: u64,
-    /// Write pause of the last cut-over, in milliseconds.
+    /// Write pause of the last cutover, in milliseconds.
     pub write_pause_ms: u64,
     /// Unix time at which it finished, in milliseconds.
     pub finished_ms: i64,
 }
 
 impl Progress {
-    /// A repartition that has not begun.
+    /// Returns the progress of a repartition that has not begun.
     #[must_use]
     pub fn new(plan: Plan) -> Self {
         Self {

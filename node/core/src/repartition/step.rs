@@ -76,21 +76,21 @@ pub enum Step {
     CleanTarget,
 }
 
-/// How a step ended well.
+/// The result of a successful step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {
-    /// Nothing to add.
+    /// The step has no further result.
     Ok,
     /// A chunk was copied.
     Copied {
-        /// So many rows.
+        /// The number of rows copied.
         rows: u64,
-        /// There is no more.
+        /// Whether this was the last chunk.
         finished: bool,
     },
-    /// Changed rows were copied; so many are left in the change table.
+    /// Changed rows were copied.
     Drained {
-        /// Left.
+        /// The number of rows left in the change table.
         left: u64,
     },
     /// Source and target were compared.
@@ -102,24 +102,25 @@ pub enum Done {
         /// The cursor of the next chunk; `None` after the last.
         next: Option<Vec<u8>>,
     },
-    /// The source says `moved` (`true`), or it was not `closing(n)` any more or the change table was not empty.
+    /// Whether the source's fence is `moved`. It is `false` if the fence had left `closing(n)` or the change table was
+    /// not empty.
     Moved(bool),
     /// A chunk was deleted.
     Cleaned {
-        /// There is no more.
+        /// Whether this was the last chunk.
         finished: bool,
     },
     /// A step of a reverse plan found its source open but no longer marked: the rollback window is closed.
     WindowClosed,
 }
 
-/// How a step ended badly.
+/// Why a step failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StepError {
-    /// It may work the next time, and may or may not have happened now.
+    /// A transient failure. The step may or may not have taken effect.
     Retry(String),
-    /// The database has seen a higher term: another coordinator is at work.
+    /// The database has seen a higher term, so another coordinator has taken over.
     OldTerm,
-    /// It will never work.
+    /// A permanent failure.
     Never(String),
 }

@@ -21,7 +21,7 @@ fn plan() -> Plan {
     }
 }
 
-/// Drives a coordinator: persists at once, answers each step by a function.
+/// Drives a coordinator. Progress is persisted at once, and a function supplies each step's result.
 struct Drive {
     coordinator: Coordinator,
     persisted: Progress,
@@ -79,7 +79,8 @@ impl Drive {
         effects
     }
 
-    /// Runs until nothing is left to do, or `most` steps were asked for; whether it stopped by itself.
+    /// Runs until nothing is left to do or `most` steps have been requested. Returns whether the coordinator stopped by
+    /// itself.
     fn run(
         &mut self,
         mut effects: Vec<Effect>,
@@ -128,7 +129,7 @@ fn verified(equal: bool, next: Option<Vec<u8>>) -> Done {
     Done::Verified { equal, rows: 7, next }
 }
 
-/// Everything works; copying and cleaning take two chunks.
+/// Returns success for every step. Copying and cleaning take two chunks.
 fn well(step: &Step, number: usize) -> Result<Done, StepError> {
     Ok(match step {
         Step::CopyChunk => Done::Copied {
@@ -187,7 +188,7 @@ fn resumes_from_every_point() {
 }
 
 #[test]
-fn a_pause_that_takes_too_long_is_ended_and_tried_again() {
+fn overlong_write_pause_is_aborted_and_retried() {
     let mut drive = Drive::new();
     let effects = drive.lead(1);
     let mut moves = 0;
@@ -213,7 +214,7 @@ fn a_pause_that_takes_too_long_is_ended_and_tried_again() {
 }
 
 #[test]
-fn failing_while_closed_opens_again_once_the_limit_is_reached() {
+fn failure_during_the_write_pause_reopens_at_the_limit() {
     let mut drive = Drive::new();
     let effects = drive.lead(1);
     let mut failures = 0;
@@ -248,7 +249,7 @@ fn permanent_refusal_during_the_cutover_reopens_the_source_and_undoes_the_move()
     assert_eq!(drive.persisted.phase, Phase::Ended(failed));
 }
 
-/// The answer to `move` was lost, and the pause is over: opening again finds out that it has moved.
+/// The response to `Move` was lost and the pause has expired. Reopening then finds that the source has moved.
 #[test]
 fn a_move_whose_answer_was_lost_is_not_done_again() {
     let mut drive = Drive::new();
@@ -269,7 +270,7 @@ fn a_move_whose_answer_was_lost_is_not_done_again() {
 }
 
 #[test]
-fn an_old_term_stops() {
+fn coordinator_with_a_stale_term_stops() {
     let mut drive = Drive::new();
     let effects = drive.lead(1);
     assert!(drive.run(effects, 100, |_, _| Err(StepError::OldTerm)));
@@ -290,9 +291,9 @@ fn cancel_undoes_until_the_cut_over_begins() {
     assert_eq!(drive.steps[3..], [Step::UnmarkSource, Step::CleanTarget]);
 }
 
-/// Found by the simulator: who takes over may have been given the progress of long ago, with a wish to cancel.
+/// A new coordinator may start from outdated progress together with a cancellation request.
 #[test]
-fn what_has_moved_is_completed_and_not_undone() {
+fn moved_range_is_completed_despite_a_cancellation() {
     let mut drive = Drive::new();
     drive.persisted.phase = Phase::Undoing(Ending::Canceled);
     let effects = drive.lead(2);
@@ -309,7 +310,7 @@ fn what_has_moved_is_completed_and_not_undone() {
 }
 
 #[test]
-fn differences_fail_it_after_some_tries() {
+fn repeated_mismatches_fail_the_repartition() {
     let mut drive = Drive::new();
     let effects = drive.lead(1);
     let done = drive.run(effects, 100, |step, number| match step {

@@ -172,7 +172,7 @@ impl Running {
         self.wait(Waiting::Pace(chunk));
     }
 
-    /// The step has repaired the chunk, so it is compared again.
+    /// Counts a mismatch. The step has repaired the chunk, so it is compared again unless the limit is reached.
     fn mismatch(&mut self) {
         self.progress.mismatches += 1;
         if self.progress.mismatches >= self.config.max_mismatches {
@@ -182,7 +182,7 @@ impl Running {
         }
     }
 
-    /// `permanent` is the reason of a failure that a retry cannot fix.
+    /// Handles a failed step. `permanent` is the reason if a retry cannot fix the failure.
     pub(super) fn step_failed(&mut self, permanent: Option<String>) {
         let since = *self.position.failing_since.get_or_insert(self.now);
         let gives_up = self.now.since_ms(since) >= self.config.abandon_target_ms;

@@ -1,4 +1,5 @@
-//! The offline procedure: wait for the client to ask, batches one after another, then the end.
+//! The state of offline delivery: wait for the client's request, send batches one at a time, and then send the end
+//! marker.
 
 use std::collections::VecDeque;
 
@@ -9,22 +10,23 @@ use crate::time::Moment;
 
 #[derive(Debug)]
 pub(super) enum Offline {
-    /// Just logged in: until this moment the client may ask.
+    /// The client has just logged in, and may request offline messages until this moment.
     Waiting(Moment),
-    /// It asked; the search for undelivered messages is under way, and waited for until this moment.
+    /// The client has requested them, and waits for the search until this moment.
     Searching(Moment),
-    /// Batches are collected and sent one at a time; boxed, as nearly all sessions are past it.
+    /// Batches are collected and sent one at a time. Boxed, because nearly all sessions are past this state.
     Sending(Box<Sending>),
     /// Nothing is held back: a backlog is pushed like live messages.
     Idle,
 }
 
-/// Bytes around the entries of a batch, at most.
+/// The maximum overhead of a batch's frame, in bytes.
 const AROUND_ENTRIES_BYTES: usize = 32;
-/// Bytes around each body, at most: numbers, times, whom it is for.
+/// The maximum overhead per entry, in bytes: IDs, times and addressing.
 const AROUND_BODY_BYTES: usize = 128;
 
-/// What the frame of a batch takes at most in the compact encoding, in bytes. Who sends it has to keep to that.
+/// Returns an upper bound on the size of a batch's frame in the compact encoding, in bytes. The encoder must stay
+/// within it.
 pub fn offline_frame_bytes<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> usize {
     let around = |entry: &Entry| entry.body.len() + AROUND_BODY_BYTES;
     AROUND_ENTRIES_BYTES + entries.into_iter().map(around).sum::<usize>()
@@ -36,14 +38,14 @@ pub(super) struct Sending {
     pub(super) queue: VecDeque<ConversationId>,
     /// The batch that is being collected.
     pub(super) batch: Entries,
-    /// The next entry does not fit into it any more.
+    /// Whether the next entry would not fit into the batch.
     pub(super) is_full: bool,
-    /// A batch was sent and is not confirmed.
+    /// Whether a sent batch is still unacknowledged.
     pub(super) awaiting: bool,
 }
 
 impl Sending {
-    /// Whether one more entry leaves the frame within so many bytes, or is the first.
+    /// Returns whether the entry fits within `max_bytes`. The first entry always fits.
     pub(super) fn has_room_for(&self, entry: &Entry, max_bytes: usize) -> bool {
         let collected = self.batch.iter().map(|(_, entry)| &**entry);
         self.batch.is_empty() || offline_frame_bytes(collected.chain([entry])) <= max_bytes
@@ -51,12 +53,12 @@ impl Sending {
 }
 
 impl Offline {
-    /// Whether a conversation's backlog is not to be pushed.
+    /// Returns whether backlog must be held back instead of pushed.
     pub(super) fn holds_backlog(&self) -> bool {
         !matches!(self, Self::Idle)
     }
 
-    /// Whether entries of a conversation wait in the batch being collected: nothing may overtake them.
+    /// Returns whether the batch being collected has entries of a conversation. No later entry may overtake them.
     pub(super) fn has_unsent(&self, conversation: ConversationId) -> bool {
         matches!(self, Self::Sending(sending) if sending.batch.iter().any(|(of, _)| *of == conversation))
     }

@@ -1,4 +1,4 @@
-//! One conversation of a session: position, confirmations, and what is on its way from the database.
+//! A session's state for one conversation: its position, acknowledgements and database requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,57 +8,57 @@ use crate::id::{AccountId, Seq};
 use crate::session::Position;
 use crate::time::Moment;
 
-/// What the account is not shown moves its durable cursor only by so many places at once: somebody who comes into a room would
-/// cost a write per member who is online otherwise.
+/// Skipped entries move the durable cursor only after this many. Otherwise every join to a room would cost one write
+/// per online member.
 const PASSED_OVER_UNSAVED_MAX: u64 = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct Channel {
-    /// The last entry handed on or passed over; `None` while it is not known where to begin.
+    /// The last entry sent or skipped; `None` while the starting point is unknown.
     pub(super) position: Option<Seq>,
-    /// Where it began: what is before was never this session's to hand on.
+    /// The starting position. This session did not deliver the entries up to here.
     began: Seq,
-    /// Confirmed by the client without a gap.
+    /// All entries up to here are acknowledged or skipped.
     pub(super) confirmed: Seq,
-    /// The newest entry that the client itself confirmed.
+    /// The newest entry that the client itself acknowledged.
     told: Seq,
-    /// Echoes are confirmed that have not asked for the cursor to be saved.
+    /// Whether echoes have been acknowledged without saving the cursor.
     has_deferred: bool,
     /// The durable cursor, as last seen.
     pub(super) cursor: Seq,
-    /// Notices that need not be told again.
+    /// The notices to skip.
     settled: SettledNotices,
     /// The newest entry known to exist.
     pub(super) wanted: Seq,
-    /// Entries up to here are backlog: delivered by the offline procedure while that lasts.
+    /// Entries up to here are backlog. While offline delivery is active, they are sent in its batches.
     pub(super) backlog_until: Seq,
-    /// What was handed on or passed over behind `confirmed` up to the position, in order.
+    /// The entries sent or skipped after `confirmed`, up to the position, in order.
     handed: VecDeque<Handed>,
-    /// Entries that came ahead of a gap, ascending, without gap among themselves.
+    /// Consecutive entries that arrived ahead of a gap, in ascending order.
     held: VecDeque<Arc<Entry>>,
-    /// A fetch is under way until this moment.
+    /// The timeout of the fetch in flight.
     pub(super) fetching_until: Option<Moment>,
-    /// A move of the cursor is under way until this moment.
+    /// The timeout of the cursor update in flight.
     pub(super) moving_until: Option<Moment>,
-    /// Something failed; not before this moment again.
+    /// The earliest retry after a failure.
     pub(super) retry_at: Option<Moment>,
-    /// Sequence number and timestamp of the highest entry delivered or passed over.
+    /// Sequence number and timestamp of the highest entry sent or skipped.
     newest: Option<(Seq, i64)>,
     /// Set after a reset: delivery resumes at the database's cursor, but no later than this.
     resume_by: Option<Seq>,
 }
 
-/// An entry that was handed on; or a run that was passed over, by its last place.
+/// A sent entry, or a run of acknowledged or skipped entries identified by its last `seq`.
 #[derive(Debug)]
 struct Handed {
     seq: Seq,
     confirmed: bool,
-    /// Offered often enough: it is sent again only at the next login or request for offline messages.
+    /// Whether its retries are exhausted. It is resent only at the next login or request for offline messages.
     given_up: bool,
 }
 
 impl Channel {
-    /// A channel that has forgotten its position and reads it from the database again.
+    /// Returns a channel without a position, which it reads from the database again.
     pub(super) fn resuming_by(seq: Seq) -> Self {
         Self {
             resume_by: Some(seq),
@@ -66,7 +66,7 @@ impl Channel {
         }
     }
 
-    /// As [`Self::resuming_by`], where the history is probably intact: notices that were settled stay so.
+    /// Like [`Self::resuming_by`], for a history that is probably intact. It keeps the notices to skip.
     pub(super) fn rechecking(&self, seq: Seq) -> Self {
         Self {
             settled: self.settled,
@@ -91,7 +91,7 @@ impl Channel {
         self.is_past(entry) && self.newest.is_none_or(|(seq, _)| seq < entry.seq)
     }
 
-    /// Begins at a cursor, if it has not begun.
+    /// Sets the position to a cursor, unless it is already set.
     pub(super) fn begin(&mut self, cursor: Seq) {
         if self.position.is_none() {
             self.position = Some(cursor);
@@ -102,8 +102,8 @@ impl Channel {
         }
     }
 
-    /// The database has said where the conversation stands; `is_new`: while the session still looked for its places. Where it begins
-    /// so, what another device has been told of was there before it.
+    /// Applies the conversation's stored state. `is_new` is set until the session's first search completes. Only a
+    /// channel that starts then skips notices, because only then do they predate the session.
     pub(super) fn take(&mut self, position: &Position, is_new: bool) {
         if is_new && self.position.is_none() {
             self.settled = position.settled;
@@ -116,39 +116,39 @@ impl Channel {
         self.wanted = self.wanted.max(position.head);
     }
 
-    /// Whether the client is shown an entry; one that it waits for (`is_owed`) whatever other devices were told, and
-    /// even if it has not opted in to `extensions`.
+    /// Returns whether the client receives an entry. An echo that it is waiting for (`is_owed`) is sent regardless of
+    /// other devices' acknowledgements and of `extensions`.
     pub(super) fn shows(&self, entry: &Entry, account: &AccountId, extensions: bool, is_owed: bool) -> bool {
         let is_readable = extensions || !entry.kind.is_extension();
         entry.shown_to(account) && (is_owed || (is_readable && !self.settled.covers(account, entry)))
     }
 
-    /// The entry is the next one to hand on.
+    /// Returns whether the entry is the next one to send.
     pub(super) fn is_next(&self, entry: &Entry) -> bool {
         self.position.is_some_and(|position| entry.seq == position.next())
     }
 
-    /// The entry has been handed on (or passed over) by this session.
+    /// Returns whether the entry is at or before the position.
     pub(super) fn is_past(&self, entry: &Entry) -> bool {
         self.position.is_some_and(|position| entry.seq <= position)
     }
 
-    /// A past entry was handed on (or passed over) by this session, and not by another before it began.
+    /// Returns whether this session, rather than an earlier one, sent or skipped the entry.
     pub(super) fn has_handed_on(&self, entry: &Entry) -> bool {
         self.is_past(entry) && entry.seq > self.began
     }
 
-    /// Some of the backlog has not been handed on.
+    /// Returns whether some of the backlog has not been sent.
     pub(super) fn has_backlog(&self) -> bool {
         self.position.is_none_or(|position| position < self.backlog_until)
     }
 
-    /// Something exists that has not been handed on.
+    /// Returns whether an entry may exist that has not been sent.
     pub(super) fn is_behind(&self) -> bool {
         self.position.is_none_or(|position| position < self.wanted)
     }
 
-    /// The next entry is handed on; `confirmed` at once when nothing will be confirmed for it.
+    /// Advances the position to the next entry. Set `confirmed` if it needs no acknowledgement.
     pub(super) fn hand_on(&mut self, entry: &Entry, confirmed: bool) {
         self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
         self.advance(entry.seq, confirmed);
@@ -158,7 +158,7 @@ impl Channel {
         self.position = Some(seq);
         self.wanted = self.wanted.max(seq);
         match self.handed.back_mut() {
-            // Runs of what needs no confirmation are one, however long.
+            // Consecutive entries that need no acknowledgement share one record.
             Some(last) if last.confirmed && confirmed => last.seq = seq,
             _ => self.handed.push_back(Handed {
                 seq,
@@ -169,7 +169,7 @@ impl Channel {
         self.settle();
     }
 
-    /// There is nothing to hand on behind `from` up to `to`.
+    /// Skips the entries after `from` up to `to`, if the position is within that range.
     pub(super) fn skip(&mut self, from: Seq, to: Seq) {
         if self
             .position
@@ -179,7 +179,7 @@ impl Channel {
         }
     }
 
-    /// The client has this entry.
+    /// Records the acknowledgement of an entry.
     pub(super) fn confirm(&mut self, seq: Seq) {
         let place = self.handed.partition_point(|handed| handed.seq < seq);
         if let Some(handed) = self.handed.get_mut(place).filter(|handed| handed.seq == seq) {
@@ -190,14 +190,14 @@ impl Channel {
         }
     }
 
-    /// The client has its own entry. That alone does not save the cursor until [`Self::end_deferral`].
+    /// Records the acknowledgement of an echo. It does not cause the cursor to be saved until [`Self::end_deferral`].
     pub(super) fn confirm_deferred(&mut self, seq: Seq) {
         let told = self.told;
         self.confirm(seq);
         (self.told, self.has_deferred) = (told, true);
     }
 
-    /// Returns whether there were deferred confirmations.
+    /// Lets deferred acknowledgements save the cursor. Returns whether there were any.
     pub(super) fn end_deferral(&mut self) -> bool {
         if self.has_deferred {
             self.told = self.told.max(self.confirmed);
@@ -205,13 +205,13 @@ impl Channel {
         std::mem::take(&mut self.has_deferred)
     }
 
-    /// Returns the last entry, if the client has confirmed everything that the session knows of.
+    /// Returns the last entry, if the client has acknowledged everything that the session knows of.
     pub(super) fn caught_up_at(&self) -> Option<Seq> {
         self.position
             .filter(|position| *position == self.confirmed && !self.is_behind())
     }
 
-    /// The client never confirms this entry.
+    /// Stops retrying an entry that the client does not acknowledge.
     pub(super) fn give_up(&mut self, seq: Seq) {
         let place = self.handed.partition_point(|handed| handed.seq < seq);
         if let Some(handed) = self.handed.get_mut(place).filter(|handed| handed.seq == seq) {
@@ -219,7 +219,7 @@ impl Channel {
         }
     }
 
-    /// Makes a run of what is confirmed one after the other: behind an entry that is never confirmed there may come very many.
+    /// Merges adjacent acknowledged records, because very many may follow an entry that is never acknowledged.
     fn join(&mut self, place: usize) {
         let is_confirmed = |place: usize| self.handed.get(place).is_some_and(|handed| handed.confirmed);
         if is_confirmed(place + 1) {
@@ -237,7 +237,7 @@ impl Channel {
         }
     }
 
-    /// What was handed on and not confirmed counts as not handed on, with all behind it.
+    /// Rewinds the position to before the first entry that is neither acknowledged nor abandoned.
     pub(super) fn roll_back(&mut self) {
         self.roll_back_to(|handed| !handed.confirmed && !handed.given_up);
     }
@@ -254,7 +254,7 @@ impl Channel {
         }
     }
 
-    /// Keeps an entry that came ahead of a gap; whether it was kept.
+    /// Keeps an entry that arrived ahead of a gap. Returns whether it was kept.
     pub(super) fn hold(&mut self, entry: Arc<Entry>) -> bool {
         let fits = self.held.back().is_none_or(|last| entry.seq == last.seq.next());
         if fits {
@@ -263,7 +263,8 @@ impl Channel {
         fits
     }
 
-    /// The first entry held that is not past; older ones are let go. Returns also how many were.
+    /// Drops the held entries that are at or before the position. Returns the first remaining one and the number
+    /// dropped.
     pub(super) fn first_held(&mut self) -> (Option<Arc<Entry>>, usize) {
         let mut dropped = 0;
         while self.held.front().is_some_and(|entry| self.is_past(entry)) {
@@ -273,20 +274,20 @@ impl Channel {
         (self.held.front().cloned(), dropped)
     }
 
-    /// Lets go of everything held; how much it was.
+    /// Drops all held entries and returns their number.
     pub(super) fn drop_held(&mut self) -> usize {
         let count = self.held.len();
         self.held = VecDeque::new();
         count
     }
 
-    /// Whether the durable cursor is to be moved to what is confirmed.
+    /// Returns whether the durable cursor should be moved to `confirmed`.
     pub(super) fn has_unsaved(&self) -> bool {
         self.told.min(self.confirmed) > self.cursor
             || self.confirmed.0.saturating_sub(self.cursor.0) >= PASSED_OVER_UNSAVED_MAX
     }
 
-    /// The client's confirmations are durable, and nothing is on its way.
+    /// Returns whether the client's acknowledgements are durable and no cursor update is in flight.
     pub(super) fn is_durable(&self) -> bool {
         self.moving_until.is_none() && !self.has_unsaved()
     }

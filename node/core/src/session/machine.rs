@@ -1,4 +1,4 @@
-//! The session's conversations and the events that move them.
+//! The session's state machine and its event handling.
 
 mod accepted;
 mod hand_on;
@@ -22,38 +22,40 @@ use crate::time::{Moment, earliest};
 /// Delivery to one session.
 #[derive(Debug)]
 pub struct Session {
-    /// Shared by all sessions of a node: there are very many.
+    /// Shared, because a node has very many sessions.
     config: Arc<Config>,
     account: AccountId,
     /// The client has opted in to edits and reactions.
     extensions: bool,
-    /// Boxed: a node of the tree has room for eleven, and most sessions have one or two.
+    /// Boxed, because a tree node allocates room for eleven values and most sessions have one or two.
     channels: BTreeMap<ConversationId, Box<Channel>>,
     unconfirmed: Unconfirmed,
     offline: Offline,
     search: Search,
-    /// Entries held in all conversations.
+    /// The number of out-of-order entries held in all conversations.
     held: usize,
     owed: Owed,
-    /// The client left a frame unconfirmed too often, and confirmed no other: nothing is handed on until the next occasion.
+    /// Whether the client has exhausted a frame's retries without acknowledging any other. Nothing is sent until a
+    /// later event clears this.
     silent: bool,
-    /// When the client said anything last, and when it confirmed anything last.
+    /// When the client last sent a frame, and when it last sent an acknowledgement.
     heard: Moment,
     confirmed: Option<Moment>,
-    /// Something could not be handed on because the window was full.
+    /// Whether an entry could not be sent because the window was full.
     blocked: bool,
-    /// Some conversations wait for their fetch until others have been answered.
+    /// Whether some conversations' fetches wait for others to complete.
     has_deferred_fetches: bool,
-    /// Entries that may be unconfirmed. It begins small and grows by what the client confirms, so that a crowd that comes to a
-    /// large backlog at the same moment costs memory only as fast as it reads; one that was silent begins with one.
+    /// The number of entries that may be unacknowledged. It starts small and grows with each acknowledgement, so that
+    /// many clients with large backlogs use memory only as fast as they read. It restarts at 1 after the client was
+    /// silent.
     window: usize,
-    /// The node drains.
+    /// Whether the node is draining.
     stopped: bool,
     scan_at: Option<Moment>,
 }
 
 impl Session {
-    /// A session of `account` that has just logged in.
+    /// Creates a session of `account` that has just logged in.
     #[must_use]
     pub fn new(config: impl Into<Arc<Config>>, account: AccountId, now: Moment) -> Self {
         let config = config.into();
@@ -89,7 +91,7 @@ impl Session {
         Self { extensions, ..self }
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Registered => self.registered(now, effects),
@@ -163,27 +165,27 @@ impl Session {
         self.scan_at = earliest(self.scan_at, self.search.deadline());
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         self.scan_at
     }
 
-    /// When the oldest unconfirmed delivery was first sent.
+    /// Returns when the oldest unacknowledged delivery was first sent.
     #[must_use]
     pub fn oldest_unconfirmed(&self) -> Option<Moment> {
         let due = self.unconfirmed.first_due()?;
         Some(Moment(due.0.saturating_sub(self.config.confirm_timeout_ms)))
     }
 
-    /// No confirmation is outstanding, and all of them are durable.
+    /// Returns whether no acknowledgement is outstanding and all received ones are durable.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.unconfirmed.entries() == 0 && self.channels.values().all(|channel| channel.is_durable())
     }
 
-    /// Conversations with confirmations that are not durable yet, for a session that ends: the cursor as last seen, and
-    /// how far the client has confirmed.
+    /// Returns the conversations whose acknowledgements are not durable yet, for a session that is ending. Each comes
+    /// with its last known cursor and the `seq` that the client has acknowledged.
     pub fn unsaved(&self) -> impl Iterator<Item = (ConversationId, Seq, Seq)> {
         self.channels
             .iter()
@@ -191,14 +193,14 @@ impl Session {
             .map(|(conversation, channel)| (*conversation, channel.cursor, channel.confirmed))
     }
 
-    /// Entries in memory: handed on and not confirmed, or held. Never above the configured window. Echoes that wait for their
-    /// turn have a bound of their own.
+    /// Returns the number of unacknowledged and held entries, which the configuration bounds. Waiting echoes have their
+    /// own limit.
     #[must_use]
     pub fn entries_in_memory(&self) -> usize {
         self.unconfirmed.entries() + self.held
     }
 
-    /// How far a conversation was handed on; `None` before it began.
+    /// Returns a conversation's position, or `None` if delivery has not started.
     #[must_use]
     pub fn position(&self, conversation: &ConversationId) -> Option<Seq> {
         self.channels
@@ -206,8 +208,8 @@ impl Session {
             .and_then(|channel| channel.position)
     }
 
-    /// Returns the conversations in which the client has confirmed everything, in order, each with its last entry. A search need
-    /// not report one of them unless it has grown.
+    /// Returns the conversations in which the client has acknowledged everything, in order, each with its last entry. A
+    /// search need not report one of them unless it has grown.
     pub fn caught_up(&self) -> impl Iterator<Item = (ConversationId, Seq)> {
         let channels = self.channels.iter();
         channels.filter_map(|(conversation, channel)| Some((*conversation, channel.caught_up_at()?)))
@@ -237,7 +239,8 @@ impl Session {
         let was_away = now.since_ms(self.heard) >= self.patience_ms();
         self.heard = now;
         if self.silent && was_away {
-            // A telephone that slept confirms again now. Who talks all the time and confirms nothing has to wait.
+            // A phone that was asleep acknowledges again. A client that keeps sending frames without acknowledging must
+            // wait.
             self.silent = false;
             self.pump_all(now, effects);
         }
@@ -289,7 +292,7 @@ impl Session {
         }
     }
 
-    /// Whether the client has it or not, there is nothing left to be confirmed.
+    /// Treats an erased entry as acknowledged, whether or not the client has it.
     fn erased(&mut self, now: Moment, conversation: ConversationId, mid: Mid, effects: &mut Vec<Effect>) {
         let Some(seq) = mid
             .as_seq()
@@ -307,12 +310,13 @@ impl Session {
         }
     }
 
-    /// Whether an entry makes a frame that some clients do not take.
+    /// Returns whether an entry's frame exceeds the size limit of some clients.
     fn is_large(&self, entry: &Entry) -> bool {
         offline_frame_bytes([entry]) > self.config.offline_batch_bytes
     }
 
-    /// The client will never take the first large entry: it would end each connection, and nothing behind it would arrive.
+    /// Skips the first large unacknowledged entry. Otherwise it would end every connection, and no later entry would
+    /// arrive.
     fn pass_over_large(&mut self) {
         let large = self.unconfirmed.first_large(|entry| self.is_large(entry));
         for (conversation, seq) in large {
@@ -322,7 +326,7 @@ impl Session {
         }
     }
 
-    /// Moves the durable cursor to what is confirmed, one move at a time.
+    /// Moves the durable cursor to the acknowledged position, with one update in flight at a time.
     fn move_cursor(&mut self, now: Moment, conversation: ConversationId, effects: &mut Vec<Effect>) {
         let until = now.plus_ms(self.config.answer_timeout_ms);
         let Some(channel) = self.channels.get_mut(&conversation) else {
@@ -339,7 +343,7 @@ impl Session {
         }
     }
 
-    /// The durable cursor is there now; more may have been confirmed since.
+    /// Records the durable cursor, and moves it again if more has been acknowledged since.
     fn cursor_moved(
         &mut self,
         now: Moment,
@@ -354,7 +358,7 @@ impl Session {
         self.move_cursor(now, conversation, effects);
     }
 
-    /// Something about a conversation failed: it is tried again after a wait.
+    /// Schedules a retry after a conversation's request has failed.
     fn later(&mut self, now: Moment, conversation: ConversationId, change: impl FnOnce(&mut Channel)) {
         let retry_at = now.plus_ms(self.config.retry_ms);
         if let Some(channel) = self.channels.get_mut(&conversation) {
@@ -411,19 +415,19 @@ impl Session {
         self.scan_at = earliest(self.scan_at, earliest(waits, self.offline.deadline()));
     }
 
-    /// How long a frame is sent again and again.
+    /// Returns the total time for which a frame is retried.
     fn patience_ms(&self) -> u64 {
         self.config.confirm_timeout_ms * u64::from(self.config.max_sends)
     }
 
-    /// Frames that were not confirmed in time: once more, or, where the client confirms others, not before the next login. If it
-    /// confirms none it counts as not confirming.
+    /// Resends the frames whose acknowledgement is overdue. A frame that has exhausted its retries is abandoned until
+    /// the next login if the client acknowledges others. If it acknowledges none, the session becomes silent.
     fn send_again(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let patience_ms = self.patience_ms();
         let confirms_others = self
             .confirmed
             .is_some_and(|last| now.since_ms(last) < patience_ms);
-        // What was offered alone and in vain is in the way of the rest, whoever is to blame.
+        // With a window of 1, an unacknowledged entry would block all others, so it is abandoned too.
         if confirms_others || self.window == 1 {
             let given_up = self.unconfirmed.give_up(now, self.config.max_sends);
             for (conversation, seq) in &given_up {

@@ -17,7 +17,7 @@ use crate::time::Moment;
 
 const CHAT: ConversationId = ConversationId([1; 16]);
 const OTHER: ConversationId = ConversationId([2; 16]);
-/// What a session fetches before its client has confirmed anything.
+/// The size of a fetch before the client has acknowledged anything.
 const FIRST: u32 = 16;
 
 fn from(sender: &str, seq: u64) -> Arc<Entry> {
@@ -61,7 +61,7 @@ impl Rig {
         }
     }
 
-    /// A session whose first search was answered and that does not wait for the client to ask any more.
+    /// Returns a session whose first search has completed and whose wait for an offline request has ended.
     fn ready(config: Config, positions: &[(ConversationId, u64, u64)]) -> (Self, Vec<Effect>) {
         let mut rig = Self::new(config);
         assert_eq!(
@@ -120,7 +120,7 @@ impl Rig {
     }
 }
 
-/// (place, sync id) of every single entry written.
+/// Returns the `seq` and sync ID of every entry that was written on its own.
 fn written(effects: &[Effect]) -> Vec<(u64, Option<u32>)> {
     effects
         .iter()
@@ -148,7 +148,7 @@ fn fetch(after: u64, limit: u32) -> Effect {
 }
 
 #[test]
-fn a_batch_is_in_order_of_time_whatever_conversation_comes_first() {
+fn offline_batch_is_sorted_by_time_across_conversations() {
     for (first, second) in [(CHAT, OTHER), (OTHER, CHAT)] {
         let mut rig = Rig::new(Config::default());
         rig.event(Event::Registered);
@@ -175,7 +175,7 @@ fn a_batch_is_in_order_of_time_whatever_conversation_comes_first() {
 }
 
 #[test]
-fn live_messages_are_handed_on_once_and_confirmed() {
+fn live_messages_are_sent_once_and_acknowledged() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 4, 4)]);
     assert_eq!(written(&rig.push(5..=6, 4)), [(5, Some(1)), (6, Some(2))]);
     assert_eq!(rig.push(5..=6, 4), []);
@@ -190,7 +190,7 @@ fn live_messages_are_handed_on_once_and_confirmed() {
 }
 
 #[test]
-fn a_gap_is_fetched_and_what_came_early_is_kept() {
+fn gap_is_fetched_and_early_entries_are_held() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 4, 4)]);
     assert_eq!(rig.push(7..=7, 4), [fetch(4, FIRST)]);
     let effects = rig.fetched(vec![entry(5), entry(6)], 4, 7);
@@ -201,7 +201,7 @@ fn a_gap_is_fetched_and_what_came_early_is_kept() {
 }
 
 #[test]
-fn a_cursor_that_may_be_older_than_the_session_is_not_believed() {
+fn pushed_cursor_is_ignored_before_the_first_search() {
     let mut rig = Rig::new(Config::default());
     rig.event(Event::Registered);
     let effects = rig.push(5..=5, 4);
@@ -218,7 +218,7 @@ fn a_cursor_that_may_be_older_than_the_session_is_not_believed() {
 }
 
 #[test]
-fn a_conversation_nobody_listed_begins_at_the_cursor_of_its_message() {
+fn unlisted_conversation_starts_at_the_pushed_cursor() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     assert_eq!(written(&rig.push(1..=1, 0)), [(1, Some(1))]);
     let effects = rig.event(Event::Pushed {
@@ -263,12 +263,12 @@ fn offline_batches_follow_each_other_and_end() {
     assert_eq!(rig.confirm(1), [moved(0, 2), fetch(2, 2)]);
     let effects = rig.fetched(vec![entry(3), entry(4)], 2, 4);
     assert!(matches!(&effects[0], Effect::SendOffline { sync_id: 2, entries } if entries.len() == 1));
-    // What waited behind the batch may follow it on the socket.
+    // The live entry that waited for the batch follows it.
     assert_eq!(written(&effects), [(4, Some(3))]);
     assert!(rig.confirm(2).contains(&Effect::SendOfflineEnd));
 }
 
-/// An entry whose body has so many bytes.
+/// Returns an entry with a body of this size.
 fn sized(seq: u64, bytes: usize) -> Arc<Entry> {
     Arc::new(Entry {
         body: Bytes::from(vec![b'x'; bytes]),
@@ -277,7 +277,7 @@ fn sized(seq: u64, bytes: usize) -> Arc<Entry> {
 }
 
 #[test]
-fn an_offline_batch_ends_where_it_would_be_too_large_for_its_client() {
+fn offline_batch_stays_within_its_byte_limit() {
     let mut rig = Rig::new(Config::default());
     rig.event(Event::Registered);
     rig.event(Event::OfflineRequested);
@@ -312,10 +312,10 @@ fn an_offline_batch_ends_where_it_would_be_too_large_for_its_client() {
 }
 
 #[test]
-fn what_still_waits_for_the_connection_is_not_sent_again() {
+fn unwritten_frames_are_not_resent() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(written(&rig.push(1..=3, 0)).len(), 3);
-    // The first has gone out, the others are still in the way of what comes after them.
+    // The first frame has been written, and the others are still queued.
     let mut blocked_at = |now| {
         rig.now = now;
         rig.event(Event::Unwritten(2));
@@ -323,11 +323,11 @@ fn what_still_waits_for_the_connection_is_not_sent_again() {
     };
     assert_eq!(blocked_at(13_000), [(1, Some(4))]);
     for turn in 2..=20 {
-        // The copy waits behind them.
+        // The resent copy is queued behind them.
         assert_eq!(blocked_at(3_000 + turn * 10_000), []);
     }
     rig.confirm(1);
-    // They have gone out now: the wait begins.
+    // They have been written, so their timeout starts.
     assert_eq!(written(&rig.at(212_999)), []);
     assert_eq!(written(&rig.at(213_000)), [(2, Some(5)), (3, Some(6))]);
 }
@@ -355,34 +355,34 @@ fn offline_ends_at_once_when_there_is_nothing_and_when_nothing_is_confirmed() {
 }
 
 #[test]
-fn sent_three_times_then_left_until_the_next_search() {
+fn entry_is_sent_three_times_and_then_waits_for_the_next_search() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(written(&rig.push(1..=2, 0)), [(1, Some(1)), (2, Some(2))]);
     assert_eq!(written(&rig.at(13_000)), [(1, Some(3)), (2, Some(4))]);
-    // The answer to any of the copies counts.
+    // The acknowledgement of any copy counts.
     assert_eq!(rig.confirm(1), [moved(0, 1)]);
     rig.event(Event::CursorMoved {
         conversation: CHAT,
         cursor: Seq(1),
     });
     rig.at(23_000);
-    // The client confirms others, so this one alone is left.
+    // The client acknowledges other entries, so only this one is abandoned.
     assert_eq!(rig.at(33_000), []);
     assert_eq!(written(&rig.push(3..=3, 0)), [(3, Some(6))]);
     for now in [43_000, 53_000, 63_000] {
         rig.at(now);
     }
-    // Now it confirms nothing.
+    // From here on the client acknowledges nothing.
     assert_eq!(written(&rig.push(4..=4, 0)), []);
     assert_eq!(rig.session.entries_in_memory(), 1);
     let effects = rig.undelivered(&[(CHAT, 1, 4)]);
     assert_eq!(effects, [fetch(2, 1)]);
-    // One at a time now, until it confirms.
+    // The window is 1 until the client acknowledges.
     assert_eq!(written(&rig.fetched(vec![entry(3)], 1, 4)), [(3, Some(9))]);
 }
 
 #[test]
-fn one_message_that_is_never_confirmed_holds_nothing_up() {
+fn unacknowledged_message_does_not_block_later_ones() {
     let config = Config::default();
     let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);
     let begun = rig.now;
@@ -392,7 +392,7 @@ fn one_message_that_is_never_confirmed_holds_nothing_up() {
     for step in 1..=4 * u64::from(config.max_sends) {
         let again = rig.at(begun + step * config.confirm_timeout_ms);
         sends += written(&again).iter().filter(|(place, _)| *place == 1).count();
-        // Others come at once, and are confirmed.
+        // Other entries are sent at once, and acknowledged.
         last += 1;
         let [(place, Some(sync_id))] = written(&rig.push(last..=last, 0))[..] else {
             panic!("message {last} waits")
@@ -401,7 +401,7 @@ fn one_message_that_is_never_confirmed_holds_nothing_up() {
         assert_eq!(
             rig.confirm(sync_id),
             [],
-            "the first one is still to be told at the next login"
+            "the first message stays undelivered until the next login"
         );
     }
     assert_eq!(sends, config.max_sends as usize);
@@ -434,7 +434,7 @@ fn abandoned_message_is_returned_by_a_request_for_offline_messages() {
 }
 
 #[test]
-fn what_was_offered_alone_in_vain_lets_the_next_one_through() {
+fn abandoned_entry_frees_a_window_of_one() {
     let config = Config::default();
     let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);
     let wait = |rig: &mut Rig| {
@@ -455,9 +455,9 @@ fn what_was_offered_alone_in_vain_lets_the_next_one_through() {
     assert_eq!(
         rig.confirm(sync_id),
         [],
-        "the first one is still to be told at the next login"
+        "the first message stays undelivered until the next login"
     );
-    // What was taken back is owed to nobody.
+    // A revoked entry need not be delivered.
     let erased = Event::Erased {
         conversation: CHAT,
         mid: Mid(1),
@@ -466,7 +466,7 @@ fn what_was_offered_alone_in_vain_lets_the_next_one_through() {
 }
 
 #[test]
-fn whoever_was_away_is_told_again_as_soon_as_it_says_anything() {
+fn silent_client_resumes_at_its_next_frame() {
     let config = Config::default();
     let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);
     let begun = rig.now;
@@ -480,7 +480,7 @@ fn whoever_was_away_is_told_again_as_soon_as_it_says_anything() {
 }
 
 #[test]
-fn what_may_be_unconfirmed_grows_with_what_is_confirmed() {
+fn window_grows_with_acknowledgements() {
     let config = Config {
         max_unconfirmed: 40,
         ..Config::default()
@@ -488,7 +488,7 @@ fn what_may_be_unconfirmed_grows_with_what_is_confirmed() {
     let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);
     let first = u64::from(FIRST);
     assert_eq!(written(&rig.push(1..=first + 9, 0)).len(), 16);
-    // All of them are confirmed: twice as many may follow, of which nine are here.
+    // All are acknowledged, so the window doubles. Nine of the next entries are already held.
     let mut handed = 16;
     for sync_id in 1..=FIRST {
         handed += written(&rig.confirm(sync_id)).len();
@@ -498,7 +498,7 @@ fn what_may_be_unconfirmed_grows_with_what_is_confirmed() {
     for sync_id in 17..=25 {
         rig.confirm(sync_id);
     }
-    // No further than what is configured.
+    // The window stops at the configured maximum.
     assert!(rig.session.entries_in_memory() <= 40 + config.max_held);
 }
 
@@ -523,7 +523,7 @@ fn memory_is_bounded_and_the_rest_is_fetched_later() {
 }
 
 #[test]
-fn what_is_not_for_the_account_is_skipped_in_one_step() {
+fn invisible_entries_are_skipped_in_one_step() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 5, 5)]);
     // The account was away from the room for a million entries.
     let came = Arc::new(Entry {
@@ -549,7 +549,7 @@ fn what_is_not_for_the_account_is_skipped_in_one_step() {
     });
     assert!(effects.contains(&moved(5, 1_000_005)));
     assert_eq!(written(&effects), [(1_000_006, Some(1))]);
-    // An answer that was asked for from further on says nothing about what is before that.
+    // A fetch that started further on says nothing about the entries before it.
     let (mut late, _) = Rig::ready(Config::default(), &[(CHAT, 5, 9)]);
     late.event(Event::OfflineRequested);
     late.event(Event::Fetched {
@@ -561,9 +561,9 @@ fn what_is_not_for_the_account_is_skipped_in_one_step() {
 }
 
 #[test]
-fn nothing_is_fetched_for_the_sake_of_what_is_not_shown() {
+fn invisible_entry_triggers_no_fetch() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
-    // It has applied to a room: the entry is for others.
+    // The account's join request is visible only to the room's leaders.
     let applied = Arc::new(Entry {
         kind: EntryKind::RoomApplied,
         audience: vec![account("founder")],
@@ -579,7 +579,7 @@ fn nothing_is_fetched_for_the_sake_of_what_is_not_shown() {
 }
 
 #[test]
-fn in_a_room_ones_own_messages_are_confirmed_like_others() {
+fn own_room_messages_need_an_acknowledgement() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     let own = Arc::new(Entry {
         kind: EntryKind::RoomMessage,
@@ -596,7 +596,7 @@ fn in_a_room_ones_own_messages_are_confirmed_like_others() {
 }
 
 #[test]
-fn notices_to_the_other_side_and_tombstones_are_passed_over() {
+fn notices_for_the_peer_and_tombstones_are_skipped() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     let notice = Arc::new(Entry {
         kind: EntryKind::FriendRequest,
@@ -616,7 +616,7 @@ fn notices_to_the_other_side_and_tombstones_are_passed_over() {
 }
 
 #[test]
-fn what_is_only_passed_over_is_rarely_written_down() {
+fn skipped_entries_rarely_save_the_cursor() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     let mut written_down = Vec::new();
     for seq in 1..=1_000 {
@@ -656,7 +656,7 @@ fn searches_at_registration_after_a_view_change_and_every_minute() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     let again = [Effect::FetchUndelivered { all: false }];
     assert_eq!(rig.event(Event::Registered), again);
-    // Registered once more while the search runs: it began too early.
+    // A registration during a search needs another search, because that one began too early.
     assert_eq!(rig.event(Event::Registered), []);
     assert_eq!(rig.undelivered(&[]), again);
     rig.undelivered(&[]);
@@ -670,14 +670,14 @@ fn searches_at_registration_after_a_view_change_and_every_minute() {
 }
 
 #[test]
-fn without_registration_it_searches_all_the_same() {
+fn unregistered_session_searches_after_a_timeout() {
     let mut rig = Rig::new(Config::default());
     assert_eq!(rig.session.deadline(), Some(Moment(2_000)));
     assert_eq!(rig.at(2_000), [Effect::FetchUndelivered { all: true }]);
 }
 
 #[test]
-fn what_the_database_does_not_answer_is_asked_again() {
+fn unanswered_database_requests_are_retried() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(rig.push(2..=2, 0), [fetch(0, FIRST)]);
     rig.event(Event::FetchFailed(CHAT));
@@ -690,7 +690,7 @@ fn what_the_database_does_not_answer_is_asked_again() {
 }
 
 #[test]
-fn a_draining_node_hands_on_nothing_new() {
+fn draining_node_sends_no_new_entries() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     rig.push(1..=1, 0);
     rig.event(Event::StopDelivery);
@@ -701,7 +701,7 @@ fn a_draining_node_hands_on_nothing_new() {
         cursor: Seq(1),
     });
     assert!(rig.session.is_settled());
-    // What comes meanwhile waits, also the client's own, until the drain is called off.
+    // New entries, including the client's own, wait until the drain is cancelled.
     let own = Event::Accepted {
         conversation: CHAT,
         entry: from("me", 3),
@@ -714,7 +714,7 @@ fn a_draining_node_hands_on_nothing_new() {
 }
 
 #[test]
-fn what_is_taken_back_is_not_sent_again() {
+fn revoked_entry_is_not_resent() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     rig.push(1..=2, 0);
     let erased = rig.event(Event::Erased {
@@ -724,6 +724,6 @@ fn what_is_taken_back_is_not_sent_again() {
     assert_eq!(erased, [moved(0, 1)], "it counts as confirmed");
     let due = rig.now + Config::default().confirm_timeout_ms;
     assert_eq!(written(&rig.at(due)), [(2, Some(3))]);
-    // A confirmation that was under way changes nothing.
+    // An acknowledgement that was in flight changes nothing.
     assert_eq!(rig.confirm(1), []);
 }

@@ -1,4 +1,5 @@
-//! Frames that the client or its connection has to confirm, and answers to submissions, which its next frame confirms.
+//! Frames that await an acknowledgement from the client or its connection, and echoes, which the client's next frame
+//! acknowledges.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,20 +10,20 @@ use crate::conversation::Entry;
 use crate::id::{ConversationId, Mid, Seq};
 use crate::time::Moment;
 
-/// Numbers are positive and 31 bits wide: clients read a signed integer.
+/// Sync IDs are positive and 31 bits wide, because clients read a signed integer.
 const SYNC_IDS: u32 = 0x7fff_ffff;
 
-/// What a frame carries.
+/// The entries of one frame.
 pub(super) type Entries = SmallVec<[(ConversationId, Arc<Entry>); 1]>;
 
 #[derive(Debug)]
 pub(super) struct Frame {
-    /// One per time it was sent; any of them confirms.
+    /// One per transmission. Any of them acknowledges the frame.
     pub(super) sync_ids: SmallVec<[u32; 3]>,
     pub(super) entries: Entries,
     pub(super) offline: bool,
     pub(super) due: Moment,
-    /// When the confirmation of its first transmission was due.
+    /// When the acknowledgement of its first transmission was due.
     first_due: Moment,
 }
 
@@ -32,14 +33,14 @@ impl Frame {
     }
 }
 
-/// An answer to a submission.
+/// The acknowledgement of a submission, sent back to its client.
 #[derive(Debug)]
 pub(super) struct Echo {
     pub(super) conversation: ConversationId,
     pub(super) seq: Seq,
-    /// The newest sync id when it was written, which tells what was sent before it.
+    /// The newest sync ID when it was written, which orders it among the frames.
     after: u32,
-    /// Some clients take no frame as large.
+    /// Whether it exceeds the frame limit of some clients.
     is_large: bool,
 }
 
@@ -81,7 +82,7 @@ impl Unconfirmed {
         });
     }
 
-    /// Takes the frame that was sent under a number.
+    /// Removes and returns the frame that was sent with a sync ID.
     pub(super) fn confirm(&mut self, sync_id: u32) -> Option<Frame> {
         let place = self
             .frames
@@ -93,20 +94,20 @@ impl Unconfirmed {
         Some(frame)
     }
 
-    /// Takes one entry out of what waits, because its content is gone; whether it was there. An offline batch waits on
-    /// without it: the next one follows its confirmation.
+    /// Stops waiting for an erased entry, and returns whether it was pending. An offline batch stays pending without
+    /// it, because the next batch follows its acknowledgement.
     pub(super) fn forget(&mut self, conversation: &ConversationId, seq: Seq) -> bool {
         self.forget_where(|of, entry| of == conversation && entry.seq == seq)
     }
 
-    /// Returns the place of the unconfirmed entry with this `mid`.
+    /// Returns the `seq` of the unacknowledged entry with this `mid`.
     pub(super) fn place_of(&self, conversation: &ConversationId, mid: Mid) -> Option<Seq> {
         let mut entries = self.frames.iter().flat_map(|frame| &frame.entries);
         let found = entries.find(|(of, entry)| of == conversation && entry.mid() == mid);
         found.map(|(_, entry)| entry.seq)
     }
 
-    /// Stops waiting for confirmations of a conversation's entries and echoes.
+    /// Stops waiting for acknowledgements of a conversation's entries and echoes.
     pub(super) fn forget_conversation(&mut self, conversation: &ConversationId) {
         self.forget_where(|of, _| of == conversation);
         self.echoes.retain(|echo| echo.conversation != *conversation);
@@ -134,8 +135,8 @@ impl Unconfirmed {
         std::mem::take(&mut self.echoes)
     }
 
-    /// The first large one of all entries that are not confirmed. Where it is an echo those before it come as well: the client has
-    /// read them, and no further frame of it will say so.
+    /// Returns the first large unacknowledged entry. If that is an echo, the earlier echoes are included: the client
+    /// has read them, but will send no further frame to acknowledge them.
     pub(super) fn first_large(&self, is_large: impl Fn(&Entry) -> bool) -> Vec<(ConversationId, Seq)> {
         let since = |number| numbers_since(number, self.last_sync_id);
         let entry = self.frames.iter().find_map(|frame| {
@@ -154,7 +155,7 @@ impl Unconfirmed {
         }
     }
 
-    /// The wait for a frame's confirmation, and for those of all that were sent after it, lasts until `due` at least.
+    /// Extends the timeout of a frame, and of all frames sent after it, to at least `due`.
     pub(super) fn postpone(&mut self, sync_id: u32, due: Moment) {
         let last = self.last_sync_id;
         let since = |number| numbers_since(number, last);
@@ -170,17 +171,17 @@ impl Unconfirmed {
         }
     }
 
-    /// When the confirmation of the oldest frame was first due.
+    /// Returns when the acknowledgement of the oldest frame was first due.
     pub(super) fn first_due(&self) -> Option<Moment> {
         self.frames.front().map(|frame| frame.first_due)
     }
 
-    /// The earliest moment at which a frame has to be sent again.
+    /// Returns the earliest moment at which a frame must be resent.
     pub(super) fn due(&self) -> Option<Moment> {
         self.frames.iter().map(|frame| frame.due).min()
     }
 
-    /// Lets go of single entries that are due and have been sent often enough; which ones.
+    /// Removes and returns the single entries that are due and have exhausted their retries. Offline batches stay.
     pub(super) fn give_up(&mut self, now: Moment, max_sends: u32) -> Vec<(ConversationId, Seq)> {
         let mut given_up = Vec::new();
         let (entries, bytes) = (&mut self.entries, &mut self.bytes);
@@ -201,12 +202,12 @@ impl Unconfirmed {
         given_up
     }
 
-    /// Whether a frame is due that has been sent often enough.
+    /// Returns whether a frame is due and has exhausted its retries.
     pub(super) fn is_hopeless(&self, now: Moment, max_sends: u32) -> bool {
         self.frames.iter().any(|frame| frame.is_hopeless(now, max_sends))
     }
 
-    /// Gives every due frame a new number, in order, and shows it.
+    /// Gives every due frame a new sync ID, in order, and passes it to `show`.
     pub(super) fn send_again(&mut self, now: Moment, next_due: Moment, mut show: impl FnMut(u32, &Frame)) {
         let mut frames = std::mem::take(&mut self.frames);
         for frame in frames.iter_mut().filter(|frame| frame.due <= now) {
@@ -218,7 +219,7 @@ impl Unconfirmed {
         self.frames = frames;
     }
 
-    /// Forgets all of it; whether an offline batch was among it.
+    /// Drops everything. Returns whether an offline batch was pending.
     pub(super) fn clear(&mut self) -> bool {
         let offline = self.frames.iter().any(|frame| frame.offline);
         self.frames = VecDeque::new();
@@ -228,12 +229,12 @@ impl Unconfirmed {
         offline
     }
 
-    /// Entries handed on and not confirmed, echoes not counted.
+    /// Returns the number of unacknowledged entries, excluding echoes.
     pub(super) fn entries(&self) -> usize {
         self.entries
     }
 
-    /// The bodies of those entries in bytes.
+    /// Returns the body bytes of the unacknowledged entries.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -243,7 +244,7 @@ impl Unconfirmed {
     }
 }
 
-/// How many numbers were given after one, up to the last; they begin anew after the largest.
+/// Returns how many sync IDs were issued after `number`, up to `last`, allowing for wraparound.
 fn numbers_since(number: u32, last: u32) -> u32 {
     (last + SYNC_IDS - number) % SYNC_IDS
 }

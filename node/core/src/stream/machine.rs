@@ -1,4 +1,4 @@
-//! The parts put together.
+//! The stream machine, which routes events to the relay, the publisher, the subscriptions and the operations.
 
 use super::operations::Operations;
 use super::publisher::Publisher;
@@ -11,12 +11,12 @@ use crate::time::Moment;
 use crate::view::View;
 use std::sync::Arc;
 
-/// How often it is looked whether somebody has not answered, while anything waits.
+/// The timer interval while a push or an operation awaits a response.
 const BUSY_TICK_MS: u64 = 50;
-/// How often it is looked what is over.
+/// The timer interval otherwise, for expiry.
 const IDLE_TICK_MS: u64 = 1_000;
 
-/// The streams of one node: its part as relay and backup, and that as the node of sessions.
+/// The streams of one node, both as a relay or backup and as the node of sessions.
 #[derive(Debug)]
 pub struct Streams {
     config: Config,
@@ -32,7 +32,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Of a node that holds nothing yet.
+    /// Creates the machine of a node without rooms.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>, now: Moment) -> Self {
         Self {
@@ -49,25 +49,25 @@ impl Streams {
         }
     }
 
-    /// Rooms that this node holds, as relay or backup; also those that were removed lately.
+    /// Returns the number of rooms that this node holds as relay or backup, including recently removed ones.
     #[must_use]
     pub fn rooms(&self) -> usize {
         self.relay.len()
     }
 
-    /// Subscriptions of this node's sessions.
+    /// Returns the number of subscriptions of this node's sessions.
     #[must_use]
     pub fn subscriptions(&self) -> usize {
         self.subscriptions.len()
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub const fn deadline(&self) -> Option<Moment> {
         Some(self.tick)
     }
 
-    /// Takes an event.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         self.event(now, event, effects);
         loop {
@@ -175,7 +175,7 @@ impl Parts<'_> {
                 self.operations.unreached(&node, self.subscriptions, turn);
             }
             Event::ViewChanged(_) => {
-                // Rooms first: what follows finds them where they belong now.
+                // Hand the rooms over first, so that the following messages find them on their new nodes.
                 self.relay.view_changed(turn);
                 self.subscriptions.view_changed(turn);
                 self.operations.view_changed(turn);

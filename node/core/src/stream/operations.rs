@@ -1,4 +1,4 @@
-//! Operations of this node's sessions that wait for a room's owner.
+//! The operations of this node's sessions that await a response from a room's relay or backup.
 
 use super::subscriptions::Subscriptions;
 use super::turn::{Choice, Turn};
@@ -18,11 +18,11 @@ struct Asked {
     room: VirtualRoomId,
     operation: Operation,
     choice: Choice,
-    /// Of a subscription: one owner has it, and the other one is told before the session hears that it is done. A push may
-    /// take its way over either.
+    /// Whether one of the room's two nodes has accepted this subscription. The other is informed before the session
+    /// gets its response, because a push may go through either.
     is_half_known: bool,
     until: Moment,
-    /// When the target is passed over, or, while paused, asked.
+    /// When the target times out or, while paused, when the request is resent.
     next: Moment,
     paused: bool,
 }
@@ -56,7 +56,7 @@ impl Asked {
 }
 
 impl Operations {
-    /// Whether nothing waits.
+    /// Returns whether no operation is pending.
     pub(super) fn is_idle(&self) -> bool {
         self.asked.is_empty()
     }
@@ -115,7 +115,7 @@ impl Operations {
         if outcome == Outcome::Done && matches!(asked.operation, Operation::Subscribe(_)) {
             let owners = turn.owners(&asked.room);
             if !owners.contains(from) {
-                // The view has changed since it was asked, and others were.
+                // The view has changed since this request, and it was resent to other nodes.
                 return;
             }
             let other = owners.into_iter().find(|owner| owner != from);
@@ -142,7 +142,7 @@ impl Operations {
             Operation::Subscribe(form) if outcome == Outcome::Done => {
                 subscriptions.add(asked.session, &asked.room, form, turn);
             }
-            // What is not there, or belongs to somebody else, is passed over in silence.
+            // Removing a missing room, or another account's, is silently ignored.
             Operation::Remove { .. } => outcome = Outcome::Done,
             _ => {}
         }
@@ -162,7 +162,8 @@ impl Operations {
         );
     }
 
-    /// Asks the other owners of some rooms. What one of them has already is done.
+    /// Fails the matching operations over to their room's other node. A subscription that one node has already accepted
+    /// succeeds.
     fn pass_over(
         &mut self,
         is_silent: impl Fn(&Asked) -> bool,

@@ -1,4 +1,4 @@
-//! The pushes of this node's sessions, kept until a relay has carried them on.
+//! The pushes of this node's sessions, kept until a relay acknowledges them.
 
 use super::turn::{Choice, Turn};
 use super::{Effect, FRAME_OVERHEAD_BYTES, Frame, Message, Verdict};
@@ -6,13 +6,13 @@ use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
 use std::collections::{HashMap, VecDeque};
 
-/// A room into which a session has not pushed for so long is forgotten; numbers go on all the same.
+/// A lane is evicted after this long without a push. The session's numbering continues.
 const LANE_KEPT_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
     sessions: HashMap<SessionId, Publishing>,
-    /// Pushes that wait to be settled, of all sessions.
+    /// The number of unacknowledged pushes of all sessions.
     unsettled: usize,
 }
 
@@ -22,16 +22,16 @@ struct Publishing {
     lanes: HashMap<VirtualRoomId, Lane>,
 }
 
-/// What one session pushes into one room.
+/// One session's pushes into one room.
 #[derive(Debug)]
 struct Lane {
     account: AccountId,
     choice: Choice,
     waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
-    /// When the target said something for the last time, or should have begun to.
+    /// The start of the current timeout: the target's last response, or the first send since.
     progress: Moment,
-    /// Nothing is sent before.
+    /// Nothing is sent before this moment.
     paused_until: Option<Moment>,
     used: Moment,
 }
@@ -77,14 +77,14 @@ impl Lane {
         Some(first)
     }
 
-    /// Goes to the other owner: now, or after a pause when both were tried.
+    /// Fails over to the room's other node: at once, or after a pause if both have been tried.
     fn pass_over(&mut self, key: (&VirtualRoomId, SessionId), turn: &mut Turn<'_>) {
         let at_once = self.choice.pass_over(key.0, turn);
         self.paused_until = (!at_once).then_some(turn.now.plus_ms(turn.config.retry_ms));
         self.send_all(key, turn);
     }
 
-    /// Drops what is too late to be of use; how many.
+    /// Drops the pushes that have outlived their lifetime, and returns their number.
     fn expire(&mut self, turn: &Turn<'_>) -> usize {
         let before = self.waiting.len();
         let lifetime_ms = turn.config.push_lifetime_ms;
@@ -100,7 +100,7 @@ impl Lane {
 }
 
 impl Publisher {
-    /// Whether nothing waits.
+    /// Returns whether no push is unacknowledged.
     pub(super) fn is_idle(&self) -> bool {
         self.unsettled == 0
     }
@@ -142,7 +142,7 @@ impl Publisher {
         lane.waiting_bytes += weight(&waiting.frame);
         lane.waiting.push_back(waiting);
         self.unsettled += 1;
-        // What goes here was sent once; it is only not sent again.
+        // These frames were already sent once. Dropping them only prevents a resend.
         while lane.waiting_bytes > turn.config.max_unsettled_bytes && lane.waiting.len() > 1 {
             lane.pop();
             self.unsettled -= 1;
@@ -173,7 +173,7 @@ impl Publisher {
                     }
                 }
             }
-            // Of a target that was left, or of an earlier attempt.
+            // A response from a former target, or to an earlier attempt.
             Verdict::Unknown if !lane.choice.is(from) || lane.paused_until.is_some() => {}
             Verdict::Unknown => {
                 if lane.choice.unknown(room, turn) {
@@ -189,7 +189,7 @@ impl Publisher {
             }
         }
         self.unsettled -= before - lane.waiting.len();
-        // Rooms that are not there must not be remembered: anybody can make up their ids.
+        // Keep no lane for a room that does not exist, because any client can invent room IDs.
         let refused = verdict != Verdict::Relayed && lane.waiting.is_empty();
         if refused && let Some(publishing) = self.sessions.get_mut(&session) {
             publishing.lanes.remove(room);
@@ -242,7 +242,7 @@ impl Publisher {
         }
     }
 
-    /// What the session still has under way is not sent again.
+    /// Drops a closed session's unacknowledged pushes.
     pub(super) fn closed(&mut self, session: SessionId) {
         if let Some(publishing) = self.sessions.remove(&session) {
             self.unsettled -= publishing

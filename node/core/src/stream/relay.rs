@@ -6,29 +6,30 @@ use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// The other owner is told of pushes this many times per idle time.
+/// How many times per idle period a room's other node is informed of pushes.
 const RENEWALS_PER_IDLE_TIME: u64 = 8;
-/// Who only hears of pushes waits longer by this part of the idle time before it removes a room.
+/// A node that only hears of pushes from the other node keeps a room longer, by the idle period divided by this.
 const HEARSAY_PART: u64 = 4;
-/// An announcement is believed for so many intervals.
+/// An announcement is valid for this many intervals.
 const ANNOUNCEMENT_INTERVALS: u64 = 3;
-/// A room that belongs to others is kept for so long after it was sent to them.
+/// How long a room is kept after it was handed over to other nodes.
 const HANDED_OVER_KEPT_MS: u64 = 5_000;
-/// A room that its owners do not know when the view has stood for so long is held by nobody any more.
+/// Once the view has been stable for this long, a room that its two nodes do not know exists on no node.
 pub(super) const KNOWN_AFTER_MS: u64 = 2 * HANDED_OVER_KEPT_MS;
-/// That a room was removed is remembered for so long: longer than an older state of it can be under way.
+/// How long a removed room is remembered. It exceeds the time for which an older state can be in flight.
 const REMOVED_KEPT_MS: u64 = 30_000;
-/// The other owner is told again so often, in case it has not heard.
+/// The interval at which a removal is repeated to the other node, in case it was lost.
 const REMOVAL_TOLD_MS: u64 = 10_000;
-/// How often it is looked what is over.
+/// The interval between checks for expired rooms and announcements.
 const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     rooms: HashMap<VirtualRoomId, Room>,
-    /// How many rooms each owner has here.
+    /// The number of rooms that each account owns here.
     owned: HashMap<AccountId, usize>,
-    /// Also of rooms that are not here (yet): an announcement may be faster than the room.
+    /// The subscribed nodes of each room, with their expiry. It includes unknown rooms, because an announcement may
+    /// arrive before its room.
     subscribers: HashMap<VirtualRoomId, BTreeMap<NodeName, Moment>>,
     swept: Moment,
 }
@@ -41,10 +42,10 @@ struct Room {
     removed: bool,
     /// The last push, or the removal.
     pushed: Moment,
-    /// Whether the last push was carried on by the other owner.
+    /// Whether the room's other node forwarded the last push.
     hearsay: bool,
     told: Moment,
-    /// Since when it belongs to others alone.
+    /// Since when this node has been neither the room's relay nor its backup.
     foreign_since: Option<Moment>,
 }
 
@@ -67,7 +68,7 @@ impl Room {
 }
 
 impl Relay {
-    /// Rooms held, also those that were removed lately.
+    /// Returns the number of rooms, including recently removed ones.
     pub(super) fn len(&self) -> usize {
         self.rooms.len()
     }
@@ -114,7 +115,7 @@ impl Relay {
 
     fn create(&mut self, room: &VirtualRoomId, owner: AccountId, turn: &mut Turn<'_>) -> Outcome {
         match self.rooms.get(room) {
-            // Asked before: the answer was lost.
+            // A retry after a lost response.
             Some(held) if held.owner == owner && !held.removed => return Outcome::Done,
             Some(_) => return Outcome::Denied,
             None if self.rooms.len() >= turn.config.max_rooms => return Outcome::TooMany,
@@ -257,14 +258,14 @@ impl Relay {
             .insert(node.clone(), turn.now.plus_ms(believed_ms));
     }
 
-    /// What the other owner knows.
+    /// Merges a room's state from another node.
     pub(super) fn put(&mut self, state: RoomState, turn: &Turn<'_>) {
         let name = &state.room;
-        // A node that has just started may get rooms before it has seen who serves.
+        // A node that has just started may receive rooms before its first view.
         let may_subscribe = |node: &&NodeName| turn.view.is_empty() || turn.view.may_have_sessions(node);
         for node in state.subscribers.iter().filter(may_subscribe) {
             let known = self.subscribers.get(name).and_then(|nodes| nodes.get(node));
-            // What a node said itself counts more than what another one says of it.
+            // A node's own announcement takes precedence over a second-hand one.
             if known.is_none() {
                 self.believe(node, name, turn);
             }
@@ -282,7 +283,7 @@ impl Relay {
                     room.pushed = pushed;
                     room.hearsay = true;
                 }
-                // A room has one owner for ever.
+                // A room's owner never changes.
                 if state.version > room.version {
                     room.pushers = state.pushers.into_iter().collect();
                     room.version = state.version;
@@ -306,13 +307,13 @@ impl Relay {
         }
     }
 
-    /// Sends every room to those who own it now.
+    /// Sends every room to its current relay and backup.
     pub(super) fn view_changed(&mut self, turn: &mut Turn<'_>) {
         let names: Vec<VirtualRoomId> = self.rooms.keys().cloned().collect();
         for name in names {
             let mine = turn.owners(&name).contains(turn.name);
             if let Some(room) = self.rooms.get_mut(&name) {
-                // An empty view has no owners that could take it.
+                // An empty view has no nodes that could take the room.
                 let foreign = !mine && !turn.view.is_empty();
                 room.foreign_since = foreign.then_some(room.foreign_since.unwrap_or(turn.now));
             }
@@ -342,7 +343,7 @@ impl Relay {
         }
     }
 
-    /// Forgets what is over, and says once more what a new owner may have missed.
+    /// Removes expired rooms and announcements, and resends state that a room's other node may have missed.
     pub(super) fn sweep(&mut self, turn: &mut Turn<'_>) {
         if turn.now.since_ms(self.swept) < SWEEP_INTERVAL_MS {
             return;

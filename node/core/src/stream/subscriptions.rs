@@ -1,4 +1,4 @@
-//! What this node's sessions have subscribed to, and what each pusher was heard to say last.
+//! The subscriptions of this node's sessions, and the last frame number seen from each publisher.
 
 use super::turn::Turn;
 use super::{Effect, Form, Frame, Message};
@@ -6,13 +6,13 @@ use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Rooms in one announcement.
+/// The maximum number of rooms in one announcement.
 const ROOMS_AT_ONCE: usize = 1_024;
-/// Pushers of one room whose last number is remembered; beyond, the one heard longest ago is forgotten.
+/// The maximum number of publishers per room whose last number is kept. The least recently seen is evicted.
 const PUSHERS_HEARD_MAX: usize = 4_096;
-/// That a room has ended is believed when all its owners say so within so many intervals of announcements.
+/// A room counts as ended if both of its nodes report so within this many announcement intervals.
 const ENDED_INTERVALS: u64 = 2;
-/// A pusher is remembered for so long: far longer than a frame can be under way.
+/// How long a publisher's last number is kept. It far exceeds the time for which a frame can be in flight.
 const HEARD_KEPT_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
@@ -27,12 +27,12 @@ pub(super) struct Subscriptions {
 struct Room {
     subscribers: BTreeMap<SessionId, Form>,
     heard: HashMap<SessionId, (u64, Moment)>,
-    /// Owners that say there is no such room, and when they said so last.
+    /// The nodes that have reported that the room does not exist, and when they last did.
     without: BTreeMap<NodeName, Moment>,
 }
 
 impl Room {
-    /// Whether this is news of that pusher.
+    /// Records a frame's number, and returns whether it is above the publisher's previous ones.
     fn hear(&mut self, session: SessionId, number: u64, now: Moment) -> bool {
         if let Some((last, at)) = self.heard.get_mut(&session) {
             let is_news = number > *last;
@@ -54,12 +54,12 @@ impl Room {
 }
 
 impl Subscriptions {
-    /// Subscriptions of all sessions.
+    /// Returns the number of subscriptions of all sessions.
     pub(super) fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether a session may have one (more) in a room.
+    /// Returns whether the limit allows a session to subscribe to a room.
     pub(super) fn has_place(&self, session: SessionId, room: &VirtualRoomId, max: usize) -> bool {
         self.sessions
             .get(&session)
@@ -129,7 +129,8 @@ impl Subscriptions {
         }
     }
 
-    /// An owner does not know rooms. One alone may have missed them; where both do not, their subscriptions end.
+    /// Records that a node does not know these rooms. One node may have missed a room, so its subscriptions end only
+    /// when both report it.
     pub(super) fn ended(&mut self, from: &NodeName, rooms: &[VirtualRoomId], turn: &Turn<'_>) {
         let believed_ms = turn.config.announce_interval_ms * ENDED_INTERVALS;
         for name in rooms {
@@ -168,7 +169,7 @@ impl Subscriptions {
     }
 }
 
-/// Tells both owners of each room; whichever of them carries pushes on knows.
+/// Announces the rooms to both relay and backup, because either may forward pushes.
 fn announce<'a>(turn: &mut Turn<'_>, rooms: impl IntoIterator<Item = &'a VirtualRoomId>, subscribed: bool) {
     let mut by_owner: BTreeMap<NodeName, Vec<VirtualRoomId>> = BTreeMap::new();
     for room in rooms {

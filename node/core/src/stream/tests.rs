@@ -1,4 +1,4 @@
-//! Streams over a network that delays, loses and dies.
+//! Streams over a network with delays, loss and node failures.
 
 use super::*;
 use crate::fixture::{account, node, view};
@@ -7,19 +7,19 @@ use crate::time::Moment;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-/// What a message takes from node to node.
+/// The latency between nodes.
 const HOP_MS: u64 = 2;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
-/// Nodes and what is between them.
+/// The nodes and the links between them.
 struct Network {
     now: Moment,
     nodes: BTreeMap<NodeName, Streams>,
     /// In order per pair of nodes.
     wires: BTreeMap<(NodeName, NodeName), VecDeque<(Moment, Message)>>,
-    /// Stopped: they neither take nor say anything.
+    /// Stalled nodes, which neither receive nor send.
     frozen: Vec<NodeName>,
-    /// Which messages to a frozen node are reported: a stopped process is not noticed, a dead one is.
+    /// The frozen nodes for which failed sends are reported: a crashed process is noticed, and a stalled one is not.
     dead: Vec<NodeName>,
     answers: HashMap<u64, Outcome>,
     heard: BTreeMap<SessionId, Vec<Vec<u8>>>,
@@ -86,7 +86,7 @@ impl Network {
         }
     }
 
-    /// One millisecond.
+    /// Advances the time by one millisecond.
     fn step(&mut self) {
         self.now = self.now.plus_ms(1);
         let pairs: Vec<_> = self.wires.keys().cloned().collect();
@@ -125,7 +125,7 @@ impl Network {
         }
     }
 
-    /// Asks and waits.
+    /// Requests an operation and waits for its outcome.
     fn ask(&mut self, at: &str, session: u64, room: &VirtualRoomId, operation: Operation) -> Outcome {
         self.next_request += 1;
         let request = self.next_request;
@@ -189,7 +189,7 @@ impl Network {
     }
 }
 
-/// A room and its relay, backup and another node, none of them `not`.
+/// Returns a room whose relay and backup satisfy `wanted`, and those two nodes.
 fn room_of(names: &[&str], wanted: impl Fn(&[NodeName]) -> bool) -> (VirtualRoomId, Vec<NodeName>) {
     let view = view(names);
     (0..1_000)
@@ -203,7 +203,7 @@ fn room_of(names: &[&str], wanted: impl Fn(&[NodeName]) -> bool) -> (VirtualRoom
 }
 
 #[test]
-fn a_push_reaches_subscribers_of_every_node_and_nobody_else() {
+fn push_reaches_exactly_the_subscribers_on_every_node() {
     let mut network = Network::new(&NAMES);
     let (room, _) = room_of(&NAMES, |owners| owners == [node("b"), node("c")]);
     network.create("a", 1, "alice", &room);
@@ -216,7 +216,7 @@ fn a_push_reaches_subscribers_of_every_node_and_nobody_else() {
         assert_eq!(network.heard(session), [b"one"]);
     }
     assert!(network.heard(1).is_empty(), "the pusher has not subscribed");
-    // Another form, one that has left the room, one that has ended.
+    // One subscriber changes its form, one unsubscribes, and one disconnects.
     let outcome = network.ask("a", 2, &room, Operation::Subscribe(Form::Binary));
     assert_eq!(outcome, Outcome::Done);
     assert_eq!(network.ask("b", 3, &room, Operation::Unsubscribe), Outcome::Done);
@@ -227,14 +227,14 @@ fn a_push_reaches_subscribers_of_every_node_and_nobody_else() {
     assert_eq!(
         network.heard(2).len(),
         2,
-        "another form is no second subscription"
+        "changing the form adds no subscription"
     );
     assert_eq!((network.heard(3).len(), network.heard(4).len()), (1, 1));
     assert_eq!(network.heard(5).len(), 2);
 }
 
 #[test]
-fn one_room_less_leaves_the_others() {
+fn unsubscribing_from_one_room_keeps_the_others() {
     let mut network = Network::new(&NAMES);
     let rooms = ["one", "two"].map(|name| VirtualRoomId::new(name).unwrap());
     for room in &rooms {
@@ -251,7 +251,7 @@ fn one_room_less_leaves_the_others() {
 }
 
 #[test]
-fn only_the_owner_and_whom_it_lets_may_push() {
+fn only_the_owner_and_granted_accounts_may_push() {
     let mut network = Network::new(&NAMES);
     let room = VirtualRoomId::new("room").unwrap();
     network.create("a", 1, "alice", &room);
@@ -273,7 +273,7 @@ fn only_the_owner_and_whom_it_lets_may_push() {
     network.run(10);
     assert_eq!(network.refused.len(), 2);
     assert_eq!(network.heard(9), [b"yes"]);
-    // Somebody else's removal does nothing and says so to nobody.
+    // Another account's removal is silently ignored.
     let remove = |by| Operation::Remove { by: account(by) };
     assert_eq!(network.ask("c", 2, &room, remove("bob")), Outcome::Done);
     network.push("a", 1, "alice", &room, b"still");
@@ -288,7 +288,7 @@ fn only_the_owner_and_whom_it_lets_may_push() {
 }
 
 #[test]
-fn an_unknown_room_is_told_at_once_by_a_view_that_stands() {
+fn unknown_room_is_reported_at_once_in_a_stable_view() {
     let mut network = Network::new(&NAMES);
     network.run(2_000);
     let room = VirtualRoomId::new("nowhere").unwrap();
@@ -302,7 +302,7 @@ fn an_unknown_room_is_told_at_once_by_a_view_that_stands() {
 }
 
 #[test]
-fn limits_hold() {
+fn room_publisher_and_subscription_limits_are_enforced() {
     let config = Config {
         max_rooms: 2,
         max_pushers: 1,
@@ -336,7 +336,7 @@ fn limits_hold() {
 }
 
 #[test]
-fn one_owner_does_not_take_all_places_and_removed_rooms_give_theirs_back() {
+fn rooms_per_owner_are_limited_and_removal_frees_them() {
     let config = Config {
         max_rooms_per_owner: 2,
         ..Config::default()
@@ -387,7 +387,7 @@ fn subscriptions_of_rooms_that_have_ended_make_room_for_others() {
     network.run(12_000);
     assert_eq!(network.nodes[&node("d")].subscriptions(), 1);
     network.subscribe("d", 2, &next);
-    // One that has been idle too long ends as well, and its owners remember nothing of it.
+    // An idle room expires too, and its nodes keep no state for it.
     for _ in 0..40 {
         network.push("a", 1, "alice", &stays, b"x");
         network.run(1_000);
@@ -397,7 +397,7 @@ fn subscriptions_of_rooms_that_have_ended_make_room_for_others() {
 }
 
 #[test]
-fn a_room_without_pushes_goes_and_one_with_pushes_stays_at_both_owners() {
+fn idle_room_expires_and_an_active_one_stays_on_both_nodes() {
     let config = Config {
         idle_ms: 8_000,
         ..Config::default()
@@ -422,13 +422,14 @@ fn a_room_without_pushes_goes_and_one_with_pushes_stays_at_both_owners() {
     assert_eq!(network.refused, [SessionId(1)]);
 }
 
-/// Pushes one frame every 10 ms while something happens after 100; the longest silence of a subscriber.
+/// Pushes one frame every 10 ms, and calls `happens` after 100 frames. Returns a subscriber's longest gap and the
+/// frames that it received.
 fn interruption(happens: impl Fn(&mut Network, &[NodeName])) -> (u64, Vec<Vec<u8>>) {
     let mut network = Network::new(&NAMES);
     let (room, owners) = room_of(&NAMES, |owners| {
         !owners.contains(&node("a")) && !owners.contains(&node("d"))
     });
-    // Long enough that owners do not tell each other everything for the sake of a new view.
+    // Wait until the nodes have stopped resending their rooms for the new view.
     network.run(3_000);
     network.create("a", 1, "alice", &room);
     network.subscribe("d", 2, &room);
@@ -453,27 +454,27 @@ fn all_frames() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_stream_survives_its_relay_without_a_gap() {
+fn stream_survives_losing_its_relay_without_a_gap() {
     let (longest, heard) = interruption(|network, owners| network.kill(&owners[0]));
     assert!(longest < 50, "{longest} ms");
     assert_eq!(heard, all_frames());
 }
 
 #[test]
-fn a_stream_survives_a_relay_that_stops_without_a_word() {
+fn stream_survives_a_stalled_relay() {
     let (longest, heard) = interruption(|network, owners| network.frozen.push(owners[0].clone()));
     assert!(longest < 700, "{longest} ms");
     assert_eq!(heard, all_frames());
 }
 
 #[test]
-fn a_stream_survives_the_backup_and_a_change_of_the_view() {
+fn stream_survives_losing_its_backup_and_a_view_change() {
     let (longest, heard) = interruption(|network, owners| {
         network.kill(&owners[0]);
         let left: Vec<&str> = NAMES.into_iter().filter(|name| node(name) != owners[0]).collect();
         network.views(&left);
         network.run(20);
-        // Whoever is the second owner now holds the room as well.
+        // The new backup holds the room as well.
         network.kill(&owners[1]);
     });
     assert!(longest < 700, "{longest} ms");
@@ -503,7 +504,7 @@ fn a_room_moves_to_nodes_that_join() {
 }
 
 #[test]
-fn a_relay_that_has_not_seen_yet_who_serves_relays_to_all_subscribers() {
+fn relay_without_a_view_forwards_to_all_subscribers() {
     let mut network = Network::new(&NAMES);
     let (room, _) = room_of(&NAMES, |owners| owners == [node("b"), node("c")]);
     network.kill(&node("b"));
@@ -524,12 +525,12 @@ fn a_relay_that_has_not_seen_yet_who_serves_relays_to_all_subscribers() {
 }
 
 #[test]
-fn whoever_has_subscribed_hears_what_is_pushed_next_whichever_owner_relays_it() {
+fn new_subscriber_gets_the_next_push_through_relay_or_backup() {
     let mut network = Network::new(&NAMES);
     let (room, _) = room_of(&NAMES, |owners| owners == [node("b"), node("c")]);
     network.create("a", 1, "alice", &room);
     network.run(2 * HOP_MS);
-    // The relay was silent for a while, so the pusher keeps to the backup.
+    // The relay stalled for a while, so the publisher keeps using the backup.
     network.frozen.push(node("b"));
     network.push("a", 1, "alice", &room, b"over the backup");
     network.run(1_000);
@@ -538,7 +539,7 @@ fn whoever_has_subscribed_hears_what_is_pushed_next_whichever_owner_relays_it() 
     network.push("a", 1, "alice", &room, b"at once");
     network.run(3 * HOP_MS);
     assert_eq!(network.heard(2), [b"at once".to_vec()]);
-    // Where one of the two is silent a subscription does not wait for it for long.
+    // If one of the two nodes is stalled, a subscription waits for it only briefly.
     network.frozen.push(node("c"));
     let begun = network.now;
     network.subscribe("d", 3, &room);
@@ -568,10 +569,10 @@ fn troubles() -> impl Strategy<Value = Vec<(Trouble, u64)>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Two pushers, subscribers on every node, and a network that loses, stops and changes its mind. What a subscriber
-    /// hears of one pusher rises; and once it is quiet everything goes through again.
+    /// Two publishers and subscribers on every node, with loss, stalls and view changes. Each subscriber sees
+    /// increasing numbers from each publisher, and all frames arrive again once the faults end.
     #[test]
-    fn order_and_uniqueness_survive_trouble(troubles in troubles()) {
+    fn order_and_uniqueness_survive_faults(troubles in troubles()) {
         let mut network = Network::new(&NAMES);
         let room = VirtualRoomId::new("room").unwrap();
         network.create("a", 1, "alice", &room);

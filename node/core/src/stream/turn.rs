@@ -1,4 +1,4 @@
-//! What the parts of the machine see and do while one event is handled.
+//! The context that the parts of the machine share while one event is handled.
 
 use super::{Config, Effect, Message};
 use crate::id::{NodeName, VirtualRoomId};
@@ -10,17 +10,17 @@ use smallvec::SmallVec;
 /// The relay of a room and its backup.
 pub(super) type Owners = SmallVec<[NodeName; SHARD_REPLICAS]>;
 
-/// One event's surroundings.
+/// The context of one event.
 pub(super) struct Turn<'a> {
     pub(super) now: Moment,
     pub(super) name: &'a NodeName,
     pub(super) view: &'a View,
     pub(super) config: &'a Config,
-    /// Whether the view has stood long enough that rooms have found their owners.
+    /// Whether the view has been stable long enough for rooms to have reached their new nodes.
     pub(super) settled: bool,
-    /// Whether it has stood so long that a room which its owners do not know is nowhere.
+    /// Whether the view has been stable so long that a room which its two nodes do not know exists on no node.
     pub(super) stands: bool,
-    /// To this node itself, handled before anything else.
+    /// Messages from this node to itself, which are handled before the next event.
     pub(super) own: &'a mut Vec<Message>,
     pub(super) effects: &'a mut Vec<Effect>,
 }
@@ -42,17 +42,17 @@ impl Turn<'_> {
     }
 }
 
-/// Which of a room's two owners is being asked, and which ones have said that they do not know it.
+/// Tracks which of a room's two nodes is the target, and which have reported that they do not know the room.
 #[derive(Debug, Default)]
 pub(super) struct Choice {
     pub(super) target: Option<NodeName>,
     without: SmallVec<[NodeName; SHARD_REPLICAS]>,
-    /// Changes of the target since something came back.
+    /// The number of failovers since the last response.
     hops: usize,
 }
 
 impl Choice {
-    /// Takes the relay.
+    /// Resets the target to the relay.
     pub(super) fn begin(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) {
         *self = Self {
             target: turn.owners(room).first().cloned(),
@@ -64,13 +64,14 @@ impl Choice {
         self.target.as_ref() == Some(node)
     }
 
-    /// Something came back.
+    /// Records a response.
     pub(super) fn answered(&mut self) {
         self.hops = 0;
         self.without.clear();
     }
 
-    /// The target does not answer: takes the other owner. Whether it may be asked at once: not when both were.
+    /// Fails over from an unresponsive target to the other node. Returns whether to send at once, which is `false` once
+    /// both have been tried.
     pub(super) fn pass_over(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) -> bool {
         let owners = turn.owners(room);
         if turn.config.mutations.keep_to_relay() {
@@ -82,7 +83,7 @@ impl Choice {
         self.hops < owners.len()
     }
 
-    /// The target does not know the room: takes the other owner, unless it said the same.
+    /// Switches from a target that does not know the room to the other node. Returns `false` if neither knows it.
     pub(super) fn unknown(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) -> bool {
         if let Some(target) = self.target.take() {
             self.without.push(target);

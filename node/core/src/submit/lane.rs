@@ -1,4 +1,4 @@
-//! One lane: messages without an outcome, in order, and the opening they are sent under.
+//! One lane: its messages without an outcome, in order, and its current attempt.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,22 +10,21 @@ use crate::id::{NodeName, Seq, Tenure};
 use crate::submit::{Answer, Config, Effect, LaneId, LaneStamp, Outcome};
 use crate::time::Moment;
 
-/// How far the lane is with its home.
+/// The state of a lane's connection to its home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Nothing is open; the next message opens.
+    /// The next message opens the conversation.
     Closed,
-    /// Opens again at this moment.
+    /// The lane reopens at this moment.
     Waiting(Moment),
-    /// Asked to open; the home has until this moment.
+    /// An open request is in flight, and times out at this moment.
     Opening(Moment),
-    /// Open.
     Open {
-        /// The stay to name.
+        /// The tenure that submissions must name.
         tenure: Tenure,
-        /// Something must have been answered by this moment, if anything is sent.
+        /// The timeout of the next response, if any submission is in flight.
         answer_by: Moment,
-        /// The home was full: send on at this moment.
+        /// When to resume sending after the home's queue was full.
         stalled_until: Option<Moment>,
     },
 }
@@ -41,7 +40,7 @@ pub(super) struct Lane {
     /// Index of the first of `pending` within this attempt.
     first_index: u32,
     pub(super) attempt: u64,
-    /// Openings since the last answer with an outcome.
+    /// Openings since the last response with an outcome.
     pub(super) fruitless: u32,
     pub(super) last_used: Moment,
     pub(super) session_closed: bool,
@@ -63,7 +62,7 @@ impl Lane {
         }
     }
 
-    /// When something has to happen without any event.
+    /// Returns the lane's next timeout.
     pub(super) fn deadline(&self, config: &Config) -> Moment {
         match self.stage {
             Stage::Waiting(until) | Stage::Opening(until) => until,
@@ -76,7 +75,7 @@ impl Lane {
         }
     }
 
-    /// Asks `home` to open under a new attempt; everything without an outcome will be sent again.
+    /// Sends `home` an open request with a new attempt. Every message without an outcome will be resent.
     pub(super) fn open(
         &mut self,
         now: Moment,
@@ -102,7 +101,7 @@ impl Lane {
         });
     }
 
-    /// Sends what has not been sent in this attempt, if the home takes it.
+    /// Sends the messages that have not been sent in this attempt, unless the lane is not open or is stalled.
     pub(super) fn send(&mut self, now: Moment, config: &Config, effects: &mut Vec<Effect>) {
         let Stage::Open {
             tenure,
@@ -132,7 +131,7 @@ impl Lane {
         self.sent = self.pending.len();
     }
 
-    /// The home is full from `index` on: sends from there again a little later.
+    /// Handles a busy response to `index`, by resending from there after a delay.
     pub(super) fn stall(&mut self, now: Moment, index: u32, config: &Config) {
         let place = index.wrapping_sub(self.first_index) as usize;
         if let Stage::Open { stalled_until, .. } = &mut self.stage
@@ -143,7 +142,7 @@ impl Lane {
         }
     }
 
-    /// Goes on after a stall that is over.
+    /// Ends a stall whose delay has passed.
     pub(super) fn end_stall(&mut self, now: Moment) {
         if let Stage::Open { stalled_until, .. } = &mut self.stage
             && stalled_until.is_some_and(|until| until <= now)
@@ -152,7 +151,7 @@ impl Lane {
         }
     }
 
-    /// Takes the answer to the first message. `None` when it was not an outcome, or for another message.
+    /// Applies the response to the first message. Returns `None` if it is not an outcome, or is for another message.
     pub(super) fn settle(
         &mut self,
         now: Moment,
@@ -199,7 +198,7 @@ fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
             entry: Arc::new(echo(submission, known)),
             refusal: None,
             cursor: *cursor,
-            // What became a tombstone is shown to nobody in its turn, so its sender is told apart from that.
+            // In-order delivery skips a tombstone, so its sender needs a separate echo.
             repeated: known.key != submission.key || known.kind == EntryKind::Tombstone,
         }),
         Answer::Refused(refusal) => Some(Outcome::Refused(*refusal)),
@@ -207,7 +206,8 @@ fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
     }
 }
 
-/// The entry as stored. Over the network come only its place, `mid`, kind and time; the rest is the submission's.
+/// Returns the stored entry. A remote home sends only its `seq`, `mid`, kind and time, and the rest comes from the
+/// submission.
 fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     if entry.key == submission.key {
         return entry.clone();
@@ -226,8 +226,8 @@ fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     })
 }
 
-/// The stored entry of a submission whose place is known; key or client id and content were compared. Of one that has
-/// been erased since, only the place is left.
+/// Rebuilds the stored entry of a duplicate submission, which matched by key or by client ID and content. If it has
+/// been erased since, the result is a tombstone.
 #[must_use]
 pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     let body = match known.kind {
@@ -249,8 +249,8 @@ pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     }
 }
 
-/// What the sender is told of it: also of an erased message that it was stored, and where. The sender waits for that,
-/// and learns of the erasure from the entry behind it.
+/// Returns the echo for a duplicate. An erased entry is echoed with its original kind and body, because the sender is
+/// waiting for that, and learns of the erasure from a later entry.
 fn echo(submission: &Submission, known: &KnownEntry) -> Entry {
     let mut entry = rebuild(submission, known);
     if entry.kind == EntryKind::Tombstone {

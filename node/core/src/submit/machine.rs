@@ -13,7 +13,7 @@ use crate::submit::{Answer, Config, Effect, Event, LaneId, Outcome};
 use crate::time::{Moment, earliest};
 use crate::view::View;
 
-/// Openings without any outcome that follow each other at once; further ones wait.
+/// The number of reopenings without an outcome that happen at once. Further ones back off.
 const PROMPT_OPENINGS: u32 = 2;
 
 /// The lanes of all sessions of a node.
@@ -30,7 +30,6 @@ pub struct Submitter {
 }
 
 impl Submitter {
-    /// No lanes yet.
     #[must_use]
     pub fn new(config: Config, view: Arc<View>, map: Arc<PartitionMap>) -> Self {
         Self {
@@ -45,7 +44,7 @@ impl Submitter {
         }
     }
 
-    /// Takes one event and appends what is to be done.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Submit { session, submission } => self.submit(now, session, submission, effects),
@@ -98,19 +97,19 @@ impl Submitter {
         }
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         self.scan_at
     }
 
-    /// Messages of a session that have no outcome yet.
+    /// Returns the number of a session's messages that have no outcome yet.
     #[must_use]
     pub fn pending_of(&self, session: SessionId) -> usize {
         self.pending.get(&session).copied().unwrap_or_default()
     }
 
-    /// Messages without an outcome, of all sessions.
+    /// Returns the number of messages without an outcome, over all sessions.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.pending.values().sum()
@@ -178,7 +177,7 @@ impl Submitter {
             }
             self.settled(id);
         } else {
-            // A conflict, or an answer nobody expected: only a new opening makes sure.
+            // After a conflict or an unexpected response, only reopening resolves the outcome.
             self.reopen(now, id, effects);
         }
         self.schedule(id);
@@ -253,7 +252,7 @@ impl Submitter {
         }
     }
 
-    /// Opens again at once, or after a wait when that has been fruitless.
+    /// Reopens a lane at once, or with backoff if earlier openings brought no outcome.
     fn reopen(&mut self, now: Moment, id: LaneId, effects: &mut Vec<Effect>) {
         let Some(lane) = self.lanes.get_mut(&id) else {
             return;
@@ -261,7 +260,7 @@ impl Submitter {
         if lane.pending.is_empty() {
             lane.stage = Stage::Closed;
         } else if lane.fruitless > PROMPT_OPENINGS {
-            // The attempt is over: what it still answers must not count.
+            // End the attempt, so that late responses to it are ignored.
             self.last_attempt += 1;
             lane.attempt = self.last_attempt;
             lane.stage = Stage::Waiting(now.plus_ms(backoff_ms(&self.config, lane.fruitless)));
@@ -291,7 +290,7 @@ impl Submitter {
         self.reopen_where(now, effects, |lane, home| lane.home.as_ref() != home);
     }
 
-    /// Opens anew those lanes that fit, given the home that the present view and map name.
+    /// Reopens the lanes for which `fits` holds. It receives each lane's home under the current view and map.
     fn reopen_where(
         &mut self,
         now: Moment,
@@ -305,7 +304,7 @@ impl Submitter {
             .map(|(id, _)| *id)
             .collect();
         for id in chosen {
-            // Another home deserves a prompt attempt; the same one after a broken stream only a few.
+            // A new home is tried at once. The same home after a broken stream gets only a few immediate attempts.
             let home = self.homes.of(&id.conversation);
             if let Some(lane) = self.lanes.get_mut(&id).filter(|lane| lane.home.as_ref() != home) {
                 lane.fruitless = 0;

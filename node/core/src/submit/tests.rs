@@ -108,7 +108,7 @@ fn lane() -> LaneId {
     }
 }
 
-/// Attempt number of an opening.
+/// Returns the home and the attempt number of an open request.
 fn opening(effects: &[Effect]) -> (String, u64) {
     match effects {
         [Effect::SendOpen { to, attempt, .. }] => (to.to_string(), *attempt),
@@ -116,7 +116,7 @@ fn opening(effects: &[Effect]) -> (String, u64) {
     }
 }
 
-/// (first byte of the key, how often sent, index) of what was sent.
+/// Returns the first key byte, the attempt and the index of each submission sent.
 fn sent(effects: &[Effect]) -> Vec<(u8, u32, u32)> {
     effects
         .iter()
@@ -154,7 +154,7 @@ fn after_a_conflict_everything_is_sent_again_in_order() {
 }
 
 #[test]
-fn what_an_older_attempt_says_does_not_count() {
+fn response_to_an_older_attempt_is_ignored() {
     let mut rig = Rig::new(Config::default());
     let (_, first) = opening(&rig.submit(1));
     rig.opened("n0", first);
@@ -173,7 +173,7 @@ fn what_an_older_attempt_says_does_not_count() {
 }
 
 #[test]
-fn a_full_home_gets_the_same_again_a_little_later() {
+fn submission_to_a_busy_home_is_resent_after_a_delay() {
     let mut rig = Rig::new(Config::default());
     let (_, attempt) = opening(&rig.submit(1));
     rig.submit(2);
@@ -186,7 +186,7 @@ fn a_full_home_gets_the_same_again_a_little_later() {
 }
 
 #[test]
-fn a_home_that_does_not_answer_is_opened_again() {
+fn lane_reopens_after_a_timeout() {
     let mut rig = Rig::new(Config::default());
     let (_, first) = opening(&rig.submit(1));
     rig.opened("n0", first);
@@ -196,7 +196,7 @@ fn a_home_that_does_not_answer_is_opened_again() {
 }
 
 #[test]
-fn broken_streams_do_not_make_a_storm() {
+fn repeatedly_broken_stream_backs_off() {
     let mut rig = Rig::new(Config::default());
     rig.submit(1);
     let node = NodeName::new("n0").unwrap();
@@ -209,7 +209,7 @@ fn broken_streams_do_not_make_a_storm() {
 }
 
 #[test]
-fn a_session_may_have_only_so_much_under_way() {
+fn pending_submissions_per_session_are_limited() {
     let mut rig = Rig::new(Config {
         max_pending_per_session: 1,
         ..Config::default()
@@ -226,7 +226,7 @@ fn a_session_may_have_only_so_much_under_way() {
 }
 
 #[test]
-fn a_closed_session_is_carried_to_the_end_and_told_nothing() {
+fn closed_sessions_submissions_complete_without_outcomes() {
     let mut rig = Rig::new(Config::default());
     let (_, attempt) = opening(&rig.submit(1));
     rig.event(Event::SessionClosed(SESSION));
@@ -236,7 +236,7 @@ fn a_closed_session_is_carried_to_the_end_and_told_nothing() {
 }
 
 #[test]
-fn a_repetition_by_the_client_is_told_apart_from_one_of_ours() {
+fn client_resend_is_distinguished_from_a_lane_retry() {
     let mut rig = Rig::new(Config::default());
     let (_, attempt) = opening(&rig.submit(1));
     rig.opened("n0", attempt);

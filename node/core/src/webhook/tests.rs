@@ -95,7 +95,7 @@ fn events_that_always_fail_do_not_block_others_and_are_kept() {
 }
 
 #[test]
-fn a_long_run_of_rejected_events_is_passed() {
+fn long_run_of_rejected_events_does_not_block_later_ones() {
     let mut rig = Rig::new(2_001);
     rig.run(400 * SECOND, Failure::Rejected, |events| events[0] < 2_000);
     assert_eq!(rig.delivered, [2_000]);

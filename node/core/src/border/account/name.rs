@@ -15,7 +15,6 @@ pub struct NameBinding {
     /// 0 unless an administrator assigned it.
     assigned_ms: i64,
     bound_ms: Reverse<i64>,
-    /// The name.
     pub digest: NameDigest,
 }
 

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::CredentialChange::{Lock, Password, Rehash, Reset, Unlock};
 use super::*;
 
-/// By precedence.
+/// All kinds of change, in order of precedence.
 const KINDS: [CredentialChange; 5] = [Reset, Lock, Password, Unlock, Rehash];
 
 fn created(created_ns: i64, password_hash: &str) -> AccountRecord {
@@ -166,7 +166,7 @@ fn assigned_name_outranks_the_first_login_which_outranks_later_ones() {
 }
 
 #[test]
-fn name_created_twice_is_blocked_until_a_password_is_set_in_knowledge_of_both() {
+fn duplicate_name_is_blocked_until_a_password_is_set_after_the_merge() {
     let until = |record: &AccountRecord| record.live().unwrap().blocked_until_ms();
     let (first, second) = (created(1, "first"), created(2, "second"));
     let both = first.merge(&second);

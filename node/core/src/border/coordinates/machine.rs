@@ -100,7 +100,7 @@ impl Coordinates {
         }
     }
 
-    /// When [`Event::Timer`] is due.
+    /// Returns when [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
         Some(self.digest_at)

@@ -343,7 +343,7 @@ enum Step {
     LogOut(usize),
     Elect(usize),
     Tick,
-    /// Delivers a message so many times, out of order.
+    /// Delivers a message the given number of times, out of order.
     Deliver(prop::sample::Index, usize),
     Hop,
     LoseAll,

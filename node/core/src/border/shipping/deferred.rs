@@ -1,4 +1,4 @@
-//! Conversations that wait before they are tried again.
+//! Conversations that are waiting to be retried.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use crate::backoff::Backoff;
 use crate::id::ConversationId;
 use crate::time::Moment;
 
-/// An evicted conversation is only retried sooner.
+/// The maximum number of tracked conversations. Eviction only causes an earlier retry.
 const CONVERSATIONS_MAX: usize = 4_096;
 
-/// The end of each conversation's pause, and its failures in a row.
+/// Each conversation's retry time and number of consecutive failures.
 #[derive(Debug, Default)]
 pub(super) struct Deferred(BTreeMap<ConversationId, (Moment, u32)>);
 
 impl Deferred {
-    /// Returns the end of the pause.
+    /// Records a failure and returns the retry time.
     pub(super) fn defer(&mut self, now: Moment, conversation: ConversationId, backoff: Backoff) -> Moment {
         let failures = self.0.remove(&conversation).map_or(0, |(_, failures)| failures);
         if self.0.len() >= CONVERSATIONS_MAX {

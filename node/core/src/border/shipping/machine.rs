@@ -17,7 +17,7 @@ use crate::time::{Moment, earliest};
 use rows::Rows;
 
 const STREAMS: [Stream; 2] = [Stream::Live, Stream::Backlog];
-/// A conversation reads at most so many pages beyond its last acknowledgement.
+/// The maximum number of pages that a conversation reads beyond its last acknowledgement.
 const PAGES_AHEAD: usize = 8;
 const BASELINES_AT_ONCE: usize = 4;
 
@@ -27,7 +27,7 @@ struct Part {
     conversation: ConversationId,
     attempt: u64,
     through: Seq,
-    /// The timestamp of the newest head there.
+    /// The timestamp of the newest head at `through`.
     timestamp_ns: i64,
 }
 
@@ -71,7 +71,7 @@ pub struct Shipper {
     /// Conversations that wait for their baseline to be sent.
     baselines: VecDeque<Part>,
     requests: BTreeMap<RequestId, (Moment, Request)>,
-    /// Numbers both requests and attempts.
+    /// The source of both request IDs and attempt numbers.
     counter: u64,
     paused_until: Moment,
     failures: u32,
@@ -103,7 +103,7 @@ impl Shipper {
         }
     }
 
-    /// Takes one event and appends its effects.
+    /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Listed(id, _)
@@ -173,7 +173,7 @@ impl Shipper {
         }
     }
 
-    /// Frees what a request occupied.
+    /// Releases the capacity that a request occupied.
     fn release(&mut self, request: &Request) {
         match request {
             Request::List(..) | Request::Settle(_) => self.rows.is_busy = false,
@@ -361,7 +361,8 @@ impl Shipper {
         }
     }
 
-    /// Returns what to send now. `part` ends at the last entry that was owed before the read.
+    /// Handles a page and returns the shipment to send, if any. `part` ends at the last entry that was owed before the
+    /// read.
     fn page(
         &mut self,
         now: Moment,
@@ -386,7 +387,7 @@ impl Shipper {
         shipment
     }
 
-    /// Returns a shipment of the events to send now, and schedules an offer if the page ends with others.
+    /// Returns a shipment of the events to send at once, and schedules an offer if the page ends with omitted events.
     fn select(&mut self, now: Moment, part: Part, events: Vec<LogEvent>) -> Option<(Part, Shipment)> {
         let (ends, relays_rooms) = (self.ends, self.config.relays_rooms);
         let progress = self.progress_of(part)?;

@@ -15,7 +15,7 @@ pub(super) struct Ends {
     pub(super) peer: DataCenterNumber,
 }
 
-/// The search for the place from which the peer can continue.
+/// The search for the log position from which the peer can continue.
 #[derive(Debug, Clone, Copy)]
 struct Rewind {
     /// The search ends when the peer has the log up to here.
@@ -28,7 +28,7 @@ struct Rewind {
     has_sent_baseline: bool,
 }
 
-/// What follows an [`Answer::Missing`](super::Answer::Missing).
+/// The next step after an [`Answer::Missing`](super::Answer::Missing).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Remedy {
     Resend,
@@ -86,7 +86,7 @@ impl Progress {
         self.resume > self.last
     }
 
-    /// Returns whether an answer about the log up to `through` is still of interest.
+    /// Returns whether a response about the log up to `through` is still relevant.
     pub(super) fn awaits(&self, through: Seq) -> bool {
         through >= self.resume
     }
@@ -126,7 +126,7 @@ impl Progress {
         is_relayed
     }
 
-    /// The peer has the log up to `through`.
+    /// Records that the peer has the log up to `through`.
     pub(super) fn present(&mut self, through: Seq) {
         self.resume = through.next();
         self.next = self.next.max(self.resume);
@@ -134,7 +134,8 @@ impl Progress {
         self.rewind.take_if(|rewind| rewind.stuck_at <= through);
     }
 
-    /// The peer lacks a part of the log up to `through`. The caller starts a new attempt.
+    /// Records that the peer lacks part of the log up to `through`, and picks a remedy. The caller starts a new
+    /// attempt.
     pub(super) fn missing(&mut self, through: Seq) -> Remedy {
         self.relay_until = self.last;
         let rewind = match self.rewind {

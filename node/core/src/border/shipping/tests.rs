@@ -36,7 +36,7 @@ struct World {
     now: Moment,
     logs: BTreeMap<ConversationId, Log>,
     position: Option<(Moment, ConversationId)>,
-    /// Answers on their way, with their arrival and their number of events.
+    /// Responses in flight, with their arrival time and number of events.
     answers: VecDeque<(Moment, Event, usize)>,
     is_cut: bool,
     /// When each shipment was sent, and the `seq`s of its events.
@@ -364,7 +364,7 @@ fn resend_goes_back_twice_as_far_each_time_and_includes_the_peers_own_events() {
 }
 
 #[test]
-fn baseline_stands_in_for_what_retention_has_deleted() {
+fn baseline_replaces_events_deleted_by_retention() {
     for (trimmed, first_owed) in [(90, 100), (100, 100), (90, 0)] {
         let mut world = World::new(Config::default());
         world.append(1, OWN, 100);

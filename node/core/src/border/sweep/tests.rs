@@ -76,7 +76,7 @@ fn pass_is_clean_only_after_the_differences_have_arrived() {
 }
 
 #[test]
-fn recheck_awaits_what_the_peer_has_now_and_waits_longer() {
+fn recheck_awaits_the_peers_current_version_and_backs_off() {
     let mut sweep = Sweep::until_clean();
     sweep.compared(END, vec![digest(3, 1), digest(5, 1), digest(9, 1)]);
     for _ in 0..POLLS_BEFORE_RECHECK {

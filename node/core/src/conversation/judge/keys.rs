@@ -34,7 +34,7 @@ impl Judge<'_> {
         is_valid.then_some(()).ok_or(Refusal::InvalidKeys)
     }
 
-    /// Only members and invitees get boxes, so that deleting an account finds all of its rows.
+    /// Checks that only members and invitees get boxes, so that deleting an account finds all of its rows.
     fn may_grant(&self, submission: &Submission, grants: &Grants) -> bool {
         let is_member = |account: &AccountId| match self.state.room {
             Some(_) => self
@@ -88,7 +88,8 @@ impl Judge<'_> {
         self.replication.is_some_and(is_enabled) && self.state.room.is_some() && !is_signed
     }
 
-    /// An event counts even if its write loses, so that the epoch does not depend on the order of arrival.
+    /// Returns whether the entry changes the membership. An event counts even if its write loses, so that the epoch
+    /// does not depend on the order of arrival.
     fn changes_membership(&self, submission: &Submission, allowed: &Allowed) -> bool {
         use RoomOperation::{Block, Join, Leave, Refuse};
         let is_open_to_outsiders = matches!(
@@ -101,7 +102,7 @@ impl Judge<'_> {
         match (event, &submission.replicated) {
             (Some(_), _) if is_open_to_outsiders && self.epoch_covers_members() => false,
             (Some(record), _) => record.header.writes.iter().any(is_membership),
-            // It stands in for expired events, any of which may have changed the epoch.
+            // A baseline replaces expired events, any of which may have changed the epoch.
             (None, Some(_)) => true,
             (None, None) => {
                 let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());

@@ -119,7 +119,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Merges what another data centre has decided. Its permissions were checked there.
+    /// Merges a submission from another data centre, which has already checked its permissions.
     pub(super) fn merge(
         &mut self,
         known: &[KnownEntry],
@@ -429,7 +429,7 @@ impl Judge<'_> {
         self.state.replica.as_ref().is_some_and(covers)
     }
 
-    /// Returns the place of an event's message, unless it is already erased.
+    /// Returns the `seq` of an event's message, unless it is already erased.
     fn message_of(&self, known: &[KnownEntry], target: EventRef) -> Option<Seq> {
         let content = || Some(self.known_events().find(|known| known.event == target)?.content);
         let place = target.mid.as_seq();

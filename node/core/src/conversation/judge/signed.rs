@@ -111,7 +111,8 @@ impl Judge<'_> {
         verdict
     }
 
-    /// Makes a stored erasure that has found nothing at its target erase the stored twin of `message`, which is that target.
+    /// Handles a stored erasure that found nothing at its target `message`, by erasing that message's stored twin
+    /// instead.
     pub fn erase_twin(&mut self, erasure: &mut Verdict, message: &Submission) {
         let Verdict::Store {
             erases: erases @ None,

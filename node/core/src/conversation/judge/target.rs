@@ -12,7 +12,7 @@ use crate::id::{AccountId, Mid, Seq};
 pub(super) struct Target {
     /// Its identity in every data centre.
     pub(super) event: EventRef,
-    /// The place of its content.
+    /// The `seq` of the entry that holds its content.
     pub(super) seq: Seq,
 }
 
@@ -103,7 +103,8 @@ impl Judge<'_> {
             .then_some((EventRef { mid, id }, message))
     }
 
-    /// Another cluster can reuse a `mid`. Prefers the author that the operation implies, and then the first message to arrive.
+    /// Picks among messages with the same `mid`, which another cluster can reuse. Prefers the author that the operation
+    /// implies, and then the first message to arrive.
     fn choose_message(
         &self,
         submission: &Submission,
@@ -124,8 +125,8 @@ impl Judge<'_> {
         best.map(|(_, event)| event)
     }
 
-    /// Returns whether an entry is certainly older than the account's part in the conversation. If it names the account's ID,
-    /// it belongs to a deleted account that had the same ID.
+    /// Returns whether an entry is certainly older than the account's participation in the conversation. If such an
+    /// entry names the account's ID, it belongs to a deleted account that had the same ID.
     fn predates(&self, account: &AccountId, seq: Seq) -> bool {
         let windows = self.members.get(account).map(|row| &row.windows);
         match (&self.state.room, &self.state.replica) {
@@ -141,7 +142,7 @@ impl Judge<'_> {
         room.is_none_or(|room| self.members.get(account).is_some_and(|row| room.shows(row, seq)))
     }
 
-    /// Returns a message's annotations as this batch has left them.
+    /// Returns a message's annotations, including the changes of this batch.
     fn annotations_of(&self, seq: Seq) -> Option<&Annotations> {
         match self.changed_annotations.get(&seq) {
             Some(changed) => changed.as_ref(),
@@ -170,7 +171,7 @@ impl Judge<'_> {
         self.changed_annotations.insert(seq, Some(annotations));
     }
 
-    /// Erases a message with its annotations, and returns the places of its edits and reactions.
+    /// Erases a message with its annotations, and returns the `seq`s of its edits and reactions.
     pub(super) fn erase(&mut self, seq: Seq) -> Vec<Seq> {
         let edits = self.annotations_of(seq).map(Annotations::places);
         let edits = edits.unwrap_or_default();

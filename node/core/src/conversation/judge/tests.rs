@@ -84,7 +84,7 @@ fn known_of(entry: &Entry, submission: &Submission) -> KnownEntry {
 }
 
 #[test]
-fn numbers_without_gap_and_raises_the_version_once() {
+fn batch_is_numbered_densely_and_raises_the_version_once() {
     let (verdicts, state, changed) = apply(
         &friends(),
         &[],
@@ -97,7 +97,7 @@ fn numbers_without_gap_and_raises_the_version_once() {
 }
 
 #[test]
-fn the_system_tells_whoever_it_likes_and_once() {
+fn system_message_needs_no_friendship_and_is_deduplicated() {
     let mut told = submission("a", "b", 1, Operation::System);
     (told.sender, told.client_id) = (AccountId::system(), Some(7));
     let (verdicts, state, _) = apply(
@@ -120,7 +120,7 @@ fn the_system_tells_whoever_it_likes_and_once() {
 }
 
 #[test]
-fn time_goes_on_whatever_the_clock_says() {
+fn timestamps_increase_when_the_clock_goes_back() {
     let state = ConversationState {
         last_timestamp_ns: 900,
         ..friends()
@@ -131,7 +131,7 @@ fn time_goes_on_whatever_the_clock_says() {
 }
 
 #[test]
-fn another_version_is_a_conflict_that_tells_what_is_there() {
+fn version_conflict_reports_stored_entries() {
     let state = ConversationState {
         version: Version(7),
         ..friends()
@@ -153,7 +153,7 @@ fn another_version_is_a_conflict_that_tells_what_is_there() {
 }
 
 #[test]
-fn ids_are_looked_for_before_rights() {
+fn duplicates_are_detected_before_permissions() {
     let sent = message("a", "b", 1);
     let (verdicts, _, _) = apply(&friends(), &[], &batch(0, vec![sent.clone()]), 1);
     let known = known_of(stored(&verdicts[0]), &sent);
@@ -173,7 +173,7 @@ fn ids_are_looked_for_before_rights() {
 }
 
 #[test]
-fn only_a_later_refusal_raises_the_version() {
+fn only_a_refused_retry_raises_the_version() {
     let strangers = ConversationState::default();
     let first = message("a", "b", 1);
     let (verdicts, after, changed) = apply(&strangers, &[], &batch(0, vec![first.clone()]), 1);
@@ -185,7 +185,7 @@ fn only_a_later_refusal_raises_the_version() {
 }
 
 #[test]
-fn a_client_retry_is_known_only_with_equal_content() {
+fn client_retry_is_a_duplicate_only_with_equal_content() {
     let sent = Submission {
         client_id: Some(77),
         ..message("a", "b", 1)
@@ -219,7 +219,7 @@ fn a_client_retry_is_known_only_with_equal_content() {
 }
 
 #[test]
-fn befriending_goes_both_ways() {
+fn friendship_needs_a_request_from_both_sides() {
     let ask = submission("a", "b", 1, Operation::AddFriend);
     let (verdicts, state, _) = apply(&ConversationState::default(), &[], &batch(0, vec![ask]), 1);
     assert_eq!(stored(&verdicts[0]).kind, EntryKind::FriendRequest);
@@ -258,7 +258,7 @@ fn befriending_goes_both_ways() {
 }
 
 #[test]
-fn nobody_vouches_for_the_blocked() {
+fn pre_authorisation_does_not_override_a_block() {
     let vouched = |number, operation| Submission {
         vouched: true,
         ..submission("a", "b", number, operation)
@@ -284,7 +284,7 @@ fn nobody_vouches_for_the_blocked() {
             .iter()
             .all(|verdict| *verdict == Verdict::Refuse(Refusal::Blocked))
     );
-    // Who has blocked somebody may still write, where a room vouches for it.
+    // The blocking account may still send a pre-authorised message.
     let other_way = Submission {
         vouched: true,
         ..message("b", "a", 9)
@@ -294,7 +294,7 @@ fn nobody_vouches_for_the_blocked() {
 }
 
 #[test]
-fn the_blocked_and_oneself_are_refused() {
+fn friend_request_to_a_blocker_or_oneself_is_refused() {
     let side = Side::of(&account("b"), &account("a"));
     let blocked = ConversationState {
         relations: Relations::default().with(side, Relation::Blocked),
@@ -338,7 +338,7 @@ fn with(one: Relation, other: Relation) -> ConversationState {
 }
 
 #[test]
-fn ending_a_relation() {
+fn removal_and_block_end_a_relation() {
     use Relation::{Added, Blocked, None};
     let (remove, block) = (Operation::RemoveFriend, Operation::BlockAccount);
     for (before, operation, after, kind) in [
@@ -382,7 +382,7 @@ fn ending_a_relation() {
 }
 
 #[test]
-fn a_message_is_erased_once_and_by_whom_it_belongs_to() {
+fn message_is_erased_once_and_only_by_the_entitled_account() {
     let sent = message("a", "b", 1);
     let (verdicts, state, _) = apply(&friends(), &[], &batch(0, vec![sent.clone()]), 1);
     let known = [known_of(stored(&verdicts[0]), &sent)];
@@ -441,7 +441,7 @@ fn a_message_is_erased_once_and_by_whom_it_belongs_to() {
 }
 
 #[test]
-fn relations_survive_their_byte() {
+fn relations_round_trip_through_their_byte() {
     for byte in 0..=u8::MAX {
         if let Some(relations) = Relations::from_byte(byte) {
             assert_eq!(relations.to_byte(), byte);
@@ -481,10 +481,10 @@ fn any_submission() -> impl Strategy<Value = Submission> {
 }
 
 proptest! {
-    /// Whatever is submitted in whatever batches: numbers have no gap, time and version never decrease, a key
-    /// gets one number, and a batch that changes nothing leaves the state alone.
+    /// For any submissions in any batches: sequence numbers have no gaps, time and version never decrease, each key
+    /// gets one number, and a batch that reports no change leaves the state as it was.
     #[test]
-    fn laws_of_the_judge(
+    fn decisions_keep_their_invariants(
         batches in prop::collection::vec((prop::collection::vec(any_submission(), 1..6), 0i64..100), 1..8),
     ) {
         let mut state = ConversationState::default();
@@ -512,7 +512,7 @@ proptest! {
                         head = entry.seq;
                         entries.push(known_of(entry, submission));
                     }
-                    // It may have been erased behind it in the same batch.
+                    // A later submission of the same batch may have erased it.
                     Verdict::Known(known) => prop_assert!(entries.iter().any(|entry| entry.key == known.key)),
                     Verdict::Refuse(_) => prop_assert!(changed || submission.attempt == 1),
                 }

@@ -1,4 +1,4 @@
-//! Baselines: the state that stands in for events that the sender's retention has deleted and the receiver lacks.
+//! Baselines: snapshots that replace events which the sender's retention has deleted and the receiver lacks.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl Baseline {
         })
     }
 
-    /// Pins have stamps of their own. That of the write is the same everywhere, and not the default, which digests leave out.
+    /// Returns the part that carries the pins. They have their own stamps, so the write gets a fixed one. It must not
+    /// be the default stamp, which digests omit.
     fn of_pins(member: &RoomMember) -> Option<Self> {
         let stamp = EventRef {
             mid: Mid(1),
@@ -149,7 +150,8 @@ impl Replica {
         }
     }
 
-    /// Later writes are left to their events, so that members join and leave at the right entries.
+    /// Keeps only the writes of deleted events. Later writes travel with their events, so that members join and leave
+    /// at the right entries.
     fn deleted_writes(&self, writes: impl IntoIterator<Item = (EventRef, Write)>) -> Baseline {
         let is_deleted = |(stamp, _): &(EventRef, Write)| self.floor.covers(stamp.mid);
         Baseline {
@@ -158,7 +160,7 @@ impl Replica {
         }
     }
 
-    /// Counts the events below a baseline's floor as present. `is_stored` is asked about the baseline's heads.
+    /// Counts the events below a baseline's floor as present. `is_stored` is called for the baseline's heads.
     pub(in crate::conversation) fn adopt_floor(
         &mut self,
         baseline: &Baseline,

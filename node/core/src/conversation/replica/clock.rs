@@ -24,7 +24,7 @@ impl Mid {
         Self(tick << 8 | u64::from(origin.0))
     }
 
-    /// Returns the entry's place if this `mid` is one, and `None` if it names an event.
+    /// Returns the entry's `seq` if this `mid` is one, or `None` if it identifies an event.
     #[must_use]
     pub fn as_seq(self) -> Option<Seq> {
         (self < Self::FIRST_EVENT).then_some(Seq(self.0))

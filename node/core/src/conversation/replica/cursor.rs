@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::{EventRecord, EventRef};
 use crate::id::Seq;
 
-/// A cursor in the form in which it travels.
+/// A cursor in the form that data centres exchange.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CursorPosition {
-    /// A place among the entries that are older than replication.
+    /// A position among the entries that predate replication.
     Seq(Seq),
     /// The heads after the last event at or before the cursor.
     Heads(Vec<EventRef>),
@@ -29,7 +29,7 @@ pub struct CursorWalk {
 }
 
 impl CursorWalk {
-    /// `newest` is the highest local `seq` of the `heads`.
+    /// Starts a scan. `newest` is the highest local `seq` of the `heads`.
     #[must_use]
     pub fn new(heads: &[EventRef], newest: Seq) -> Self {
         Self {

@@ -26,7 +26,7 @@ pub struct EventRef {
     pub id: MessageKey,
 }
 
-/// What the origin decided about a submission.
+/// The origin's decision about a submission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventHeader {
     /// The number that clients see.
@@ -197,9 +197,9 @@ pub struct EventRecord {
     pub operation: Operation,
     /// See [`Submission::peer`].
     pub peer: AccountId,
-    /// What the origin decided.
+    /// The origin's decision.
     pub header: EventHeader,
-    /// Its place in the local log.
+    /// The position in the local log.
     pub seq: Seq,
     /// The entry that holds its content. This is `seq`, unless the event is a *twin*: a message that a client sent to two
     /// data centres. The twin that arrives second has a silent entry, and history lists the lower `mid` of the two.

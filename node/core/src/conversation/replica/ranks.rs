@@ -93,7 +93,7 @@ impl Ranks {
         writes
     }
 
-    /// The result does not depend on the data centre, so it needs no new stamp.
+    /// Removes a deleted account. The result is the same in every data centre, so it needs no new stamp.
     pub(super) fn remove_account(&mut self, account: &AccountId) {
         self.list.value.retain(|manager| manager != account);
         self.changes.remove(account);

@@ -18,7 +18,6 @@ pub(super) const SIDES: [Side; 2] = [Side::Smaller, Side::Larger];
 /// A value and the event that wrote it. A value that is older than replication has the default stamp.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Register<T> {
-    /// The value.
     pub value: T,
     /// The event that wrote it.
     pub stamp: EventRef,
@@ -112,7 +111,7 @@ impl Leaders {
         std::iter::once(&self.founder).chain(&self.managers)
     }
 
-    /// The result does not depend on the data centre, so it needs no new stamp.
+    /// Removes a deleted account. The result is the same in every data centre, so it needs no new stamp.
     pub(super) fn remove_account(&mut self, account: &AccountId) {
         self.managers.retain(|manager| manager != account);
         if self.founder == *account {
@@ -235,7 +234,7 @@ impl MemberRegisters {
         (value == Part::Invited && stamp != EventRef::default()).then_some(stamp)
     }
 
-    /// A ban or a block overrides participation.
+    /// Returns the standing. A ban or a block overrides participation.
     fn standing(self) -> Standing {
         let side = |blocks| if blocks { Relation::Blocked } else { Relation::None };
         match (self.part.value, self.banned.value, self.blocked.value) {
@@ -275,7 +274,7 @@ pub struct Registers {
     /// Older rows lack them, so the store appends them to the encoded replica.
     #[serde(skip)]
     pub settings: SettingRegisters,
-    /// The store appends them too.
+    /// Older rows lack them, so the store appends them to the encoded replica.
     #[serde(skip)]
     pub fields: FieldRegisters,
 }
@@ -295,7 +294,7 @@ pub struct SettingRegisters {
     /// Older rows lack it, so the store appends it to the encoded replica.
     #[serde(skip)]
     pub announcement: Register<()>,
-    /// The store appends it too.
+    /// Older rows lack it, so the store appends it to the encoded replica.
     #[serde(skip)]
     pub link_epoch: Register<()>,
 }
@@ -324,7 +323,7 @@ impl Registers {
         }
     }
 
-    /// A block by either side overrides both sides' additions.
+    /// Returns the relations. A block by either side overrides both sides' friend requests.
     pub(in crate::conversation) fn relations(&self) -> Relations {
         let any_block = self.blocked.iter().any(|blocked| blocked.value);
         SIDES.into_iter().fold(Relations::default(), |relations, side| {
@@ -337,7 +336,7 @@ impl Registers {
         })
     }
 
-    /// Only members have a rank. The first manager stands in for a founder who is not a member.
+    /// Returns the leaders that are members. The first manager stands in for a founder who is not a member.
     pub(super) fn effective_leaders(&self) -> Leaders {
         let mut leaders = self.leaders.value.clone();
         leaders.managers.retain(|manager| !self.absent.contains(manager));
@@ -352,7 +351,7 @@ impl Registers {
         self.absent.contains(account) || *account == AccountId::vacant()
     }
 
-    /// Returns whether a room that goes on has no member who leads it.
+    /// Returns whether a room that is not cancelled has no leader among its members.
     pub(in crate::conversation) fn is_leaderless(&self, room: &Room) -> bool {
         !room.cancelled && self.is_absent(&room.founder)
     }
@@ -423,7 +422,7 @@ impl Registers {
     }
 
     /// Applies writes, and updates the member's standing and the room's attributes and leaders from the result.
-    /// `is_member` answers for the [`Write::leaders`], as of before the writes.
+    /// `is_member` is called for the [`Write::leaders`] and reports their membership before the writes.
     pub(in crate::conversation) fn apply(
         &mut self,
         writes: &[(EventRef, &Write)],

@@ -89,7 +89,8 @@ impl Submission {
         left
     }
 
-    /// The recipients of messages that are kept still need their keys.
+    /// Returns the grants without a deleted account. Its own grants stay if its messages are kept, because their
+    /// recipients still need the keys.
     fn grants_without(&self, account: &AccountId, sent: SentMessages) -> Option<Bytes> {
         let mut grants = Grants::from_body(&self.body)?;
         grants.boxes.retain(|(recipient, _)| recipient != account);

@@ -22,7 +22,7 @@ use crate::id::{ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid
 /// 2026-12-26T00:00:00Z.
 const NOW_NS: i64 = 1_798_243_200_000_000_000;
 
-/// One conversation in one data centre, whose clock stands still.
+/// One conversation in one data centre, with a frozen clock.
 #[derive(Clone, Default)]
 struct Site {
     number: u8,

@@ -37,7 +37,7 @@ impl RoomRequest<'_> {
             .map_or(Rank::Plain, |room| room.rank(&self.submission.sender))
     }
 
-    /// Returns whether the request sets a register of its member.
+    /// Returns whether the request explicitly sets this register of its member.
     fn sets(&self, write: &Write) -> bool {
         use RoomOperation::{Admit, Ban, Block, Invite, Join, JoinByLink, Mute, Pull};
         let is_any = |operations: &[RoomOperation]| operations.iter().any(|one| self.is(*one));
@@ -127,7 +127,8 @@ impl Registers {
         writes
     }
 
-    /// The registers may still list former leaders. They must not regain their rank by joining, or when a stand-in leaves.
+    /// Returns whether the request changes the membership of the founder or of an absent leader. The registers may
+    /// still list former leaders, who must not regain their rank by joining, or when a stand-in leaves.
     fn moves_leader(&self, request: RoomRequest<'_>) -> bool {
         let row = request.member.map(|(row, _)| row);
         row.is_some_and(|row| self.is_absent(&row.account) || row.account == request.after.founder)

@@ -1,4 +1,4 @@
-//! The rules of rooms (specification of the wire, sections 10, 12 and 13): who may do what, and what it changes.
+//! The permissions and effects of room operations (wire specification, sections 10, 12 and 13).
 
 mod membership;
 
@@ -12,31 +12,31 @@ use super::{
 use crate::conversation::{EntryKind, Refusal, Submission};
 use crate::id::{AccountId, Seq};
 
-/// What is known when an operation is judged.
+/// The state against which an operation is decided.
 pub(crate) struct Found<'a> {
-    /// The room, if it is there.
+    /// The room, if it exists.
     pub(crate) room: Option<&'a Arc<Room>>,
-    /// The rows of the accounts concerned, as this batch has left them.
+    /// The rows of the accounts concerned, including the changes of this batch.
     pub(crate) members: &'a BTreeMap<AccountId, RoomMember>,
-    /// The place that an entry would get.
+    /// The `seq` that a new entry would get.
     pub(crate) seq: Seq,
     /// Wall clock in Unix nanoseconds.
     pub(crate) now_ns: i64,
-    /// Most members a room may have.
+    /// The maximum number of members.
     pub(crate) members_max: u32,
     /// Whether the room is end-to-end encrypted.
     pub(crate) is_encrypted: bool,
 }
 
-/// What an allowed operation does.
+/// The effects of an allowed operation.
 #[derive(Debug)]
 pub(crate) struct Step {
     pub(crate) kind: EntryKind,
-    /// Who alone is told; nobody here: everybody, if the kind is told at all.
+    /// The only recipients of a notice. Empty if the kind determines the recipients.
     pub(crate) audience: Vec<AccountId>,
-    /// The room as it is after it, where it differs.
+    /// The room's new row, if it changes.
     pub(crate) room: Option<Room>,
-    /// The row of an account that it changes.
+    /// The new row of the one account that the operation changes.
     pub(crate) member: Option<RoomMember>,
     pub(crate) moves: Option<RoomMove>,
 }
@@ -53,7 +53,7 @@ impl Step {
     }
 }
 
-/// Judges everything but what an operation needs to know of its target message.
+/// Decides a room operation, except for the checks on its target message.
 pub(crate) fn judge(
     found: &Found<'_>,
     operation: RoomOperation,
@@ -128,7 +128,7 @@ fn create(found: &Found<'_>, submission: &Submission) -> Result<Step, Refusal> {
     })
 }
 
-/// A room in which nobody is yet.
+/// Returns a room without members.
 fn empty(found: &Found<'_>, made: RoomCreation, founder: AccountId) -> Room {
     Room {
         id: made.id,
@@ -145,7 +145,8 @@ fn empty(found: &Found<'_>, made: RoomCreation, founder: AccountId) -> Room {
     }
 }
 
-/// A room whose members are said elsewhere. One that is there becomes it as it is, until its members are compared.
+/// Creates a mirror of an external member list. An existing room becomes a mirror and keeps its members until they are
+/// compared with that list.
 fn mirror(found: &Found<'_>, made: RoomCreation) -> Result<Step, Refusal> {
     let system = AccountId::system();
     let room = match found.room {
@@ -169,7 +170,7 @@ fn before(seq: Seq) -> Seq {
     Seq(seq.0.saturating_sub(1))
 }
 
-/// An operation on a room that is there.
+/// An operation on an existing room.
 struct Operation<'a> {
     found: &'a Found<'a>,
     room: &'a Room,
@@ -219,7 +220,7 @@ impl Operation<'_> {
         }
     }
 
-    /// A manager or an administrator.
+    /// Checks that the sender is a leader or an administrator.
     fn by_moderator(&self) -> Result<(), Refusal> {
         self.not_cancelled()?;
         if *self.sender != AccountId::system() {
@@ -228,7 +229,7 @@ impl Operation<'_> {
         Ok(())
     }
 
-    /// The same operation, for checking the permissions of its target.
+    /// Returns the operation with sender and target swapped, to check the target's permissions.
     fn by_target(&self) -> Self {
         Self {
             sender: self.target,
@@ -264,7 +265,7 @@ impl Operation<'_> {
         }
     }
 
-    /// A manager about somebody else, of lower rank.
+    /// Checks that the sender is a leader and the target is another account of lower rank.
     fn above_target(&self) -> Result<(), Refusal> {
         let rank = self.by_manager()?;
         if self.sender == self.target {
@@ -295,7 +296,8 @@ impl Operation<'_> {
                 room.managers = managers;
             }
         }
-        // Of others it is passed over: clients of the reference send back what they were told.
+        // The field is ignored unless the founder sends it, because upstream tim's clients send back the values that
+        // they received.
         if let Some(founder) = change
             .founder
             .filter(|founder| is_founder && *founder != room.founder)
@@ -361,7 +363,8 @@ impl Operation<'_> {
         })
     }
 
-    /// Whether the founder may give these the lead: they take part, and they are not too many.
+    /// Checks that the sender may make these accounts leaders: it is the founder, they are members, and they are within
+    /// the limit.
     fn may_lead(&self, is_founder: bool, accounts: &[AccountId]) -> Result<(), Refusal> {
         if !is_founder {
             return Err(Refusal::NotAllowed);

@@ -17,10 +17,10 @@ pub struct RoomSettings {
     /// Older rows lack them, so the store appends them.
     #[serde(skip)]
     pub locks: SettingLocks,
-    /// Only the founder and the managers may send. The store appends it too.
+    /// Only the founder and the managers may send. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub announcement: bool,
-    /// Only the links that were created under this value are valid. The store appends it too.
+    /// Only the links that were created under this value are valid. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub link_epoch: u64,
 }

@@ -1,23 +1,24 @@
-//! Where a room's entries are news to few: comings and goings to the account that they concern, applications to those who lead.
+//! Runs of room entries that most members can skip: joins and leaves, which only the account concerned receives, and
+//! join requests, which only leaders receive.
 //!
-//! Everybody's reading would go over all of them otherwise: after an office of 100,000 was taken in, each first login over
-//! all 100,000. What concerns the reader itself stands at the edges of its [`Windows`], so nothing of it is passed over. Who
-//! leads passes over nothing, see [`Room::quiet_for`](super::Room::quiet_for).
+//! Without this index, after 100,000 accounts were added to a room, each of their first logins would scan all 100,000
+//! entries. Entries that concern the reader are at the edges of its [`Windows`], and are never skipped. Leaders skip
+//! nothing; see [`Room::quiet_for`](super::Room::quiet_for).
 
 use serde::{Deserialize, Serialize};
 
 use super::Windows;
 use crate::id::Seq;
 
-/// Most runs that a room keeps; the shortest is forgotten first, and read over as before.
+/// The maximum number of runs per room. The shortest run is evicted first, and readers then scan its entries.
 pub const MAX_QUIET_RUNS: usize = 16;
 
-/// A run of entries none of which is shown to an account but at an edge of its windows.
+/// A run of entries that an account receives only at an edge of its windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietRun {
-    /// It begins behind this place.
+    /// Exclusive lower bound.
     pub after: Seq,
-    /// Its last place.
+    /// Inclusive upper bound.
     pub until: Seq,
 }
 
@@ -27,12 +28,12 @@ impl QuietRun {
     }
 }
 
-/// The longest quiet runs of a room and the newest, in order.
+/// A room's longest quiet runs and its newest one, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietRuns(Vec<QuietRun>);
 
 impl QuietRuns {
-    /// The entry at `seq` is quiet; it is the newest.
+    /// Records that the newest entry, at `seq`, is quiet.
     pub fn add(&mut self, seq: Seq) {
         let after = Seq(seq.0.saturating_sub(1));
         if let Some(last) = self.0.last_mut().filter(|last| last.until == after) {
@@ -48,8 +49,8 @@ impl QuietRuns {
         self.0.push(QuietRun { after, until: seq });
     }
 
-    /// How far an account that has read up to `place` may go on without reading: `place` itself where it may not.
-    /// What follows behind the answer must be read.
+    /// Returns how far an account that has read up to `place` can skip, or `place` if it cannot. It must read on from
+    /// the result.
     #[must_use]
     pub fn pass(&self, windows: &Windows, mut place: Seq) -> Seq {
         for run in &self.0 {
@@ -64,7 +65,7 @@ impl QuietRuns {
         place
     }
 
-    /// The newest place up to `place` at which something may stand that everybody is shown; 0 where there is none.
+    /// Returns the newest `seq` up to `place` that may hold an entry for all members, or 0 if there is none.
     #[must_use]
     pub fn before(&self, place: Seq) -> Seq {
         let run = self.0.iter().find(|run| run.after < place && place <= run.until);
@@ -82,7 +83,7 @@ mod tests {
         runs
     }
 
-    /// Took part from `after` on, until the entry `until` said that it does not.
+    /// Returns the windows of an account that joined after `after` and was removed by the entry `until`.
     fn window(after: u64, until: Option<u64>) -> Windows {
         let mut windows = Windows::default();
         windows.open(Seq(after));
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_passed_at_once() {
+    fn quiet_run_is_skipped_at_once() {
         let runs = runs((1..=100).chain(102..=200));
         assert_eq!(runs.pass(&window(0, None), Seq(1)), Seq(100));
         assert_eq!(
@@ -106,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_back_passes_a_run_as_well() {
+    fn quiet_run_is_skipped_when_reading_backwards() {
         let runs = runs((1..=100).chain(102..=200));
         let before = [300, 201, 200, 150, 102, 101, 100, 1].map(|place| runs.before(Seq(place)).0);
         assert_eq!(before, [300, 201, 101, 101, 101, 101, 0, 0]);
     }
 
     #[test]
-    fn what_concerns_the_account_is_not_passed() {
+    fn own_notices_are_not_skipped() {
         let runs = runs(1..=100);
         let windows = window(9, Some(50));
         assert_eq!(runs.pass(&windows, Seq(9)), Seq(9), "entry 10 says that it came");
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_and_the_newest_are_kept() {
+    fn longest_and_newest_runs_are_kept() {
         // A run of ten, then many of one.
         let runs = runs((1..=10).chain((0..100).map(|turn| 12 + 2 * turn)));
         assert_eq!(runs.0.len(), MAX_QUIET_RUNS);

@@ -1,19 +1,19 @@
-//! What an account reads next of a room.
+//! Selects the next range of entries that an account reads.
 
 use super::{QuietRuns, Windows};
 use crate::id::Seq;
 
-/// The next run of entries that an account reads.
+/// The next range of entries that an account reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shown {
-    /// It begins behind this place; up to here there is nothing for the account.
+    /// Exclusive lower bound. There is nothing more for the account up to here.
     pub after: Seq,
-    /// Its last place; `after` when nothing follows.
+    /// Inclusive upper bound; equal to `after` if nothing follows.
     pub until: Seq,
 }
 
 impl Shown {
-    /// Of a conversation of two: all of it.
+    /// Returns everything after `from`, as in a direct conversation.
     #[must_use]
     pub fn all_behind(from: Seq) -> Self {
         Self {
@@ -22,8 +22,8 @@ impl Shown {
         }
     }
 
-    /// Of a room: what the account's windows show, without what is news to others only. `head` is the newest entry
-    /// that `windows` know of: nothing behind it, as the account may have been removed with the next.
+    /// Returns the next range within the account's windows, skipping quiet runs. `head` is the newest entry when
+    /// `windows` were read. The range stops there, because the next entry may have removed the account.
     #[must_use]
     pub fn in_room(from: Seq, windows: &Windows, quiet: &QuietRuns, head: Seq) -> Self {
         let mut from = from;
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_alone() {
+    fn range_follows_the_windows() {
         let mut windows = Windows::default();
         windows.open(Seq(2));
         windows.close(Seq(5));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn all_comings_of_others_are_passed_over() {
+    fn joins_of_others_are_skipped() {
         let mut windows = Windows::default();
         windows.open(Seq(9));
         let quiet = quiet(1..=100_000);
@@ -84,19 +84,19 @@ mod tests {
     }
 
     #[test]
-    fn what_came_after_the_windows_were_read_is_read() {
+    fn entries_newer_than_the_windows_are_not_skipped() {
         let mut windows = Windows::default();
         windows.open(Seq(0));
-        // Entry 150 may have removed the account: these windows cannot tell.
+        // Entry 150 may have removed the account, which these windows would not show.
         let shown = Shown::in_room(Seq(1), &windows, &quiet(1..=150), Seq(100));
         assert_eq!(shown.after, Seq(100));
     }
 
     #[test]
-    fn a_run_over_the_end_of_a_window_leads_to_the_next() {
+    fn run_past_the_end_of_a_window_skips_to_the_next() {
         let mut windows = Windows::default();
         windows.open(Seq(0));
-        // It left unannounced.
+        // The account left without a notice.
         windows.close(Seq(4));
         windows.open(Seq(19));
         let shown = Shown::in_room(Seq(4), &windows, &quiet(1..=50), Seq(60));

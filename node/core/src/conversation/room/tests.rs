@@ -19,7 +19,7 @@ use crate::placement::room_conversation;
 
 const MEMBERS_MAX: u32 = 5;
 
-/// A room as a database would keep it.
+/// A room as a database would store it.
 #[derive(Debug, Clone, Default)]
 struct World {
     state: ConversationState,
@@ -161,7 +161,7 @@ impl World {
             .map_or(Standing::default(), |member| member.standing)
     }
 
-    /// What an account would be shown of the whole room.
+    /// Returns all entries of the room that an account would receive.
     fn shown(&self, to: &str) -> Vec<u64> {
         let Some(row) = self.members.get(&account(to)) else {
             return Vec::new();
@@ -186,7 +186,7 @@ fn managers(names: &[&str]) -> RoomChange {
     }
 }
 
-/// Codes of the wire, as clients know them; 0 is "allowed".
+/// Returns the wire error code, or 0 if the operation is allowed.
 fn code(world: &World, by: &str, target: &str, operation: RoomOperation) -> i32 {
     world
         .clone()
@@ -195,10 +195,10 @@ fn code(world: &World, by: &str, target: &str, operation: RoomOperation) -> i32 
         .map_or(0, Refusal::wire_code)
 }
 
-/// Who may do what: founder `f`, manager `m`, second manager `n`, members `p` and `q`, applicant `a`, banned `b`, blocker
-/// `x` (has blocked the room), stranger `s`.
+/// The accounts: founder `f`, managers `m` and `n`, members `p` and `q`, applicant `a`, banned `b`, `x` who has blocked
+/// the room, and outsider `s`.
 #[test]
-fn the_table_of_rights() {
+fn permission_matrix() {
     use RoomOperation::*;
     let world = |private| {
         let mut world = World::default();
@@ -250,7 +250,7 @@ fn the_table_of_rights() {
 }
 
 #[test]
-fn in_no_room_nothing_is_allowed() {
+fn operations_on_a_missing_room_are_refused() {
     for operation in [
         RoomOperation::Message,
         RoomOperation::Join,
@@ -265,14 +265,14 @@ fn in_no_room_nothing_is_allowed() {
 }
 
 #[test]
-fn an_application_is_told_to_those_who_lead_and_answered_to_the_applicant() {
+fn join_request_notifies_leaders_and_its_result_the_applicant() {
     let mut world = World::with_members(true);
     let applied = world.done("a", "a", RoomOperation::Join);
     assert_eq!(applied.kind, EntryKind::RoomApplied);
     assert_eq!(applied.audience, [account("f"), account("m")]);
     assert_eq!(world.standing("a"), Standing::APPLIED);
     let again = world.ask("a", "a", RoomOperation::Join);
-    assert_eq!(again, Err(Refusal::AlreadyApplied), "in the same words");
+    assert_eq!(again, Err(Refusal::AlreadyApplied), "an identical request");
     let words = Bytes::from_static(b"please");
     let other = world.run("a", "a", RoomOperation::Join, words).unwrap();
     assert_eq!(other.kind, EntryKind::RoomApplied);
@@ -284,11 +284,15 @@ fn an_application_is_told_to_those_who_lead_and_answered_to_the_applicant() {
     assert_eq!(world.shown("a"), [refused.seq.0], "and nothing else of the room");
     world.done("a", "a", RoomOperation::Join);
     let passed = world.done("m", "a", RoomOperation::Pull);
-    assert_eq!(passed.kind, EntryKind::RoomPassed, "he had asked for it");
+    assert_eq!(
+        passed.kind,
+        EntryKind::RoomPassed,
+        "the account had requested to join"
+    );
     assert_eq!(
         world.ask("m", "b", RoomOperation::Pull),
         Err(Refusal::RoomFull),
-        "five are in it"
+        "the room has five members"
     );
     world.done("f", "a", RoomOperation::Kick);
     assert_eq!(
@@ -298,7 +302,7 @@ fn an_application_is_told_to_those_who_lead_and_answered_to_the_applicant() {
 }
 
 #[test]
-fn who_applies_again_in_the_same_words_is_heard_after_a_minute() {
+fn identical_join_request_is_accepted_after_a_minute() {
     const MINUTE_NS: i64 = 60_000_000_000;
     let mut world = World::with_members(true);
     world.now_ns = 1_700_000_000_000_000_000;
@@ -312,25 +316,25 @@ fn who_applies_again_in_the_same_words_is_heard_after_a_minute() {
         assert_eq!(again.kind, EntryKind::RoomApplied);
         assert_eq!(again.audience, [account("f"), account("m")]);
     }
-    // The clock of another node may be far behind: that must keep nobody waiting.
+    // A node whose clock is far behind must not prolong the wait.
     world.now_ns -= 60 * MINUTE_NS;
     world.done("a", "a", RoomOperation::Join);
     assert_eq!(world.standing("a"), Standing::APPLIED);
 }
 
 #[test]
-fn an_application_is_read_by_versions_that_know_its_words_only() {
+fn older_versions_decode_a_join_request_without_its_time() {
     let words = ContentHash([7; 16]);
     let stored = postcard::to_stdvec(&Some(Applied { words, at_ns: 1_000 })).unwrap();
     let known: Option<ContentHash> = postcard::from_bytes(&stored).unwrap();
     assert_eq!(known, Some(words));
     let older = postcard::to_stdvec(&Some(words)).unwrap();
     let read: Option<Applied> = postcard::from_bytes(&older).unwrap_or_default();
-    assert_eq!(read, None, "so that the next one is told");
+    assert_eq!(read, None, "so that the next request is announced");
 }
 
 #[test]
-fn who_is_removed_sees_what_was_said_until_then_and_that_it_is_removed() {
+fn removed_member_sees_earlier_messages_and_its_removal() {
     let mut world = World::with_members(false);
     let before = world.done("p", "p", RoomOperation::Message);
     let kicked = world.done("m", "q", RoomOperation::Kick);
@@ -349,7 +353,7 @@ fn who_is_removed_sees_what_was_said_until_then_and_that_it_is_removed() {
 }
 
 #[test]
-fn a_manager_who_is_removed_manages_no_more() {
+fn removed_manager_loses_its_rank() {
     let mut world = World::with_members(true);
     world.done("f", "m", RoomOperation::Kick);
     world.done("f", "m", RoomOperation::Pull);
@@ -358,7 +362,7 @@ fn a_manager_who_is_removed_manages_no_more() {
 }
 
 #[test]
-fn bans_and_blocks_outlive_each_other() {
+fn bans_and_blocks_are_independent() {
     let mut world = World::with_members(false);
     world.done("f", "q", RoomOperation::Ban);
     world.done("q", "q", RoomOperation::Block);
@@ -396,7 +400,7 @@ fn the_founder_hands_over_and_then_may_leave() {
 }
 
 #[test]
-fn managers_change_what_is_told_and_the_founder_who_manages() {
+fn managers_change_the_profile_and_the_founder_changes_managers() {
     let mut world = World::with_members(true);
     let topic = |text: &str| RoomChange {
         profile: RoomProfile {
@@ -463,10 +467,10 @@ fn any_operation() -> impl Strategy<Value = (usize, usize, RoomOperation)> {
 }
 
 proptest! {
-    /// What is passed over is news to others: whoever reads on from any place, with windows as they were at any moment,
-    /// is given each entry of its windows that is meant for it.
+    /// A reader that starts at any position, with windows from any earlier moment, receives every entry in those
+    /// windows that is addressed to it.
     #[test]
-    fn nothing_of_ones_own_is_passed_over(
+    fn skipping_never_drops_an_entry_for_the_reader(
         private: bool,
         steps in prop::collection::vec(any_operation(), 1..80),
         read_every in 1..6usize,
@@ -500,20 +504,20 @@ proptest! {
         for name in NAMES {
             let (place, heard) = read.get(name).cloned().unwrap_or_default();
             let mut missing = world.shown(name);
-            // Who does not lead any more need not be told who wants to come in.
+            // A former leader need not receive join requests.
             let is_owed = |seq: u64| {
                 let kind = world.entries[usize::try_from(seq).unwrap() - 1].0.kind;
                 kind != EntryKind::RoomApplied || world.room().rank(&account(name)) > Rank::Plain
             };
             missing.retain(|seq| *seq <= place.0 && !heard.contains(seq) && is_owed(*seq));
-            prop_assert!(missing.is_empty(), "{name} was not told {missing:?}");
+            prop_assert!(missing.is_empty(), "{name} did not receive {missing:?}");
         }
     }
 
-    /// Whatever happens: the founder is a member of a room that has not ended, managers are members, the number of
-    /// members is right and bounded, and everybody sees exactly the messages said while it was in the room.
+    /// After any operations: the founder of a room that is not cancelled is a member, managers are members, the member
+    /// count is correct and bounded, and each account sees exactly the messages sent while it was a member.
     #[test]
-    fn laws_of_rooms(private: bool, steps in prop::collection::vec(any_operation(), 1..60)) {
+    fn rooms_keep_their_invariants(private: bool, steps in prop::collection::vec(any_operation(), 1..60)) {
         const NAMES: [&str; 7] = ["f", "m", "p", "q", "a", "b", "c"];
         let mut world = World::default();
         world.create("f", private);
@@ -547,7 +551,7 @@ proptest! {
             };
             let mut expected = heard.get(name).cloned().unwrap_or_default();
             expected.retain(|seq| !gone(seq));
-            // Who came and went too often has lost the oldest.
+            // An account at the window limit may have lost its oldest window.
             if world.members.get(&account(name)).is_none_or(|row| row.windows.as_slice().len() < MAX_WINDOWS) {
                 prop_assert_eq!(shown, expected, "{}", name);
             }
@@ -556,7 +560,7 @@ proptest! {
 }
 
 #[test]
-fn bodies_are_read_back_and_others_refused() {
+fn bodies_round_trip_and_malformed_ones_are_refused() {
     let seeds: [(&[u8], bool); 3] = [
         (b"\x04room\x01\x01\x05topic\x00\x00\x00\x00\x00", true),
         (b"\x04ro", false),

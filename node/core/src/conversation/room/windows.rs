@@ -4,15 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Seq;
 
-/// Most windows of one account; when it comes and goes more often, the oldest is forgotten.
+/// The maximum number of windows per account. Beyond it, the oldest is dropped.
 pub const MAX_WINDOWS: usize = 16;
 
 /// A run of entries that an account sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
-    /// It begins behind this place.
+    /// Exclusive lower bound.
     pub after: Seq,
-    /// Its last place; `None` while the account takes part.
+    /// Inclusive upper bound; `None` while the account is a member.
     pub until: Option<Seq>,
 }
 
@@ -22,25 +22,25 @@ impl Window {
     }
 }
 
-/// All windows of an account, in order. Each begins with the notice that opened it and ends with the one that closed it,
-/// where the account is told at all; so two may touch, and are not made one.
+/// All windows of an account, in order. Each begins with the notice that opened it and ends with the notice that closed
+/// it, if the account gets those. Adjacent windows are therefore not merged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Windows(Vec<Window>);
 
 impl Windows {
-    /// Windows as they were stored, in order.
+    /// Wraps stored windows, which must be in order.
     #[must_use]
     pub fn from_stored(windows: Vec<Window>) -> Self {
         Self(windows)
     }
 
-    /// As they are stored.
+    /// Returns the windows for storing.
     #[must_use]
     pub fn as_slice(&self) -> &[Window] {
         &self.0
     }
 
-    /// The account takes part from the entry behind `after` on.
+    /// Records that the account is a member from the entry after `after` on.
     pub fn open(&mut self, after: Seq) {
         if !self.is_open() {
             self.push(Window { after, until: None });
@@ -51,14 +51,14 @@ impl Windows {
         self.0.last().is_some_and(|last| last.until.is_none())
     }
 
-    /// The account takes part no more; `until` is the last entry that it sees.
+    /// Records the end of the membership. `until` is the last entry that the account sees.
     pub fn close(&mut self, until: Seq) {
         if let Some(last) = self.0.last_mut().filter(|last| last.until.is_none()) {
             last.until = Some(until.max(last.after));
         }
     }
 
-    /// The account sees this one entry, whether it takes part or not.
+    /// Makes one entry visible to the account, even if it is not a member.
     pub fn show(&mut self, seq: Seq) {
         if !self.is_open() {
             self.push(Window {
@@ -88,13 +88,13 @@ impl Windows {
         self.0.len() < MAX_WINDOWS && self.0.first().is_none_or(|first| first.after >= seq)
     }
 
-    /// Where a device begins that has confirmed nothing yet.
+    /// Returns the starting cursor of a device that has acknowledged nothing.
     #[must_use]
     pub fn floor(&self) -> Seq {
         self.0.first().map_or(Seq(0), |window| window.after)
     }
 
-    /// The last entry that the account sees of a room whose newest entry is `head`.
+    /// Returns the last entry that the account sees in a room whose newest entry is `head`.
     #[must_use]
     pub fn last_shown(&self, head: Seq) -> Seq {
         self.0.last().map_or(Seq(0), |window| {
@@ -102,7 +102,7 @@ impl Windows {
         })
     }
 
-    /// The first entry behind a place with which a window begins or ends.
+    /// Returns the first entry after `place` that begins or ends a window.
     #[must_use]
     pub fn edge_behind(&self, place: Seq) -> Option<Seq> {
         let edges = self
@@ -112,7 +112,7 @@ impl Windows {
         edges.flatten().filter(|edge| *edge > place).min()
     }
 
-    /// The window that holds the first entry behind a place that the account sees.
+    /// Returns the window that holds the first visible entry after `place`.
     #[must_use]
     pub fn next_behind(&self, place: Seq) -> Option<Window> {
         self.0.iter().find(|window| window.reaches(place.next())).copied()
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_and_goes_sees_what_was_said_meanwhile() {
+    fn account_sees_entries_between_its_joins_and_leaves() {
         let mut windows = Windows::default();
         windows.open(Seq(2));
         windows.close(Seq(5));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn every_notice_of_its_own_is_an_edge() {
+    fn every_own_notice_is_a_window_edge() {
         let mut windows = Windows::default();
         windows.open(Seq(2));
         windows.close(Seq(5));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn their_number_is_bounded() {
+    fn number_of_windows_is_bounded() {
         let mut windows = Windows::default();
         for turn in 0..100 {
             windows.open(Seq(10 * turn));

@@ -1,7 +1,6 @@
-//! Forgetting conversations: those that nobody has used for a while, and rooms when too many members are in memory.
+//! Evicts conversations: idle ones, and rooms when too many members are cached.
 //!
-//! Nothing is lost by it: a lane that goes on with a forgotten conversation is told that the tenure is over, and opens it
-//! anew.
+//! Eviction loses nothing: a lane that submits to an evicted conversation gets a conflict, and reopens it.
 
 use crate::home::Effect;
 use crate::home::hosted::Hosted;
@@ -15,7 +14,7 @@ use crate::time::Moment;
 const CROWDED_MS: u64 = 100;
 
 impl Home {
-    /// Forgets what nobody has used for long; when to look again.
+    /// Evicts conversations that have been idle too long, and returns the time of the next scan.
     pub(super) fn forget_idle(&mut self, now: Moment) -> Option<Moment> {
         let idle_ms = self.config.idle_ms;
         self.hosted
@@ -49,7 +48,7 @@ impl Home {
     /// Enforces the member limit after `room` gained `more` members in memory. Evicts other rooms until a quarter of the
     /// limit is free, and `room` itself if it still does not fit and is not the only one.
     pub(super) fn hold_members(&mut self, more: usize, room: ConversationId, effects: &mut Vec<Effect>) {
-        // Those who went, and rooms that were forgotten, are counted at the next look only.
+        // Members that left and rooms that were evicted are subtracted only at the next recount.
         self.members_at_most += more;
         let limit = self.config.max_room_members_held;
         if more == 0 || self.members_at_most <= limit {

@@ -1,4 +1,4 @@
-//! What databases answered.
+//! Handles the results of loads and transactions.
 
 use crate::conversation::{BatchResult, ConversationOutcome, FenceRefusal, KnownEntry, Operation, Verdict};
 use crate::home::hosted::{Hosted, Queued, Stage, Waiting};
@@ -190,7 +190,8 @@ impl Home {
         }
     }
 
-    /// The tenure ends. What is stored all the same is told, everything else gets no outcome, in order.
+    /// Ends the tenure after a conflict or an unknown outcome. Submissions that are stored anyway are acknowledged, and
+    /// the others get a conflict, in order.
     fn conflict(
         &mut self,
         now: Moment,
@@ -221,20 +222,20 @@ impl Home {
         let mut untold = Vec::new();
         for (queued, known) in items.into_iter().zip(known) {
             match known {
-                // Who is in a room now is not known here. Its next home knows, and finds the entry again.
+                // The room's current members are unknown here. The next tenure loads them and finds the entry again.
                 Some(known) if !in_room(&queued) => told.push((queued, Verdict::Known(known))),
                 _ => untold.push(answer(queued, Answer::Conflict)),
             }
         }
         tell(conversation, &mut None, told, &[], &self.config, effects);
         effects.append(&mut untold);
-        // Lanes that wait already for the next tenure are served by the next load.
+        // Lanes that are already waiting for the next tenure are served by the next load.
         let waiting = std::mem::take(&mut hosted.waiting);
         self.end_tenure(conversation, effects);
         self.load_for(now, conversation, waiting);
     }
 
-    /// Nothing happened to what was in flight: in front of the queue again, unless the tenure is over.
+    /// Requeues the submissions of a transaction that changed nothing, unless the tenure has ended.
     fn put_back(&mut self, now: Moment, conversation: ConversationId, effects: &mut Vec<Effect>) {
         let Some(hosted) = self.hosted.get_mut(&conversation) else {
             return;
@@ -252,7 +253,7 @@ impl Home {
         self.ended_or_ready(now, conversation);
     }
 
-    /// What an older attempt left in flight need not run again when its lane has opened anew meanwhile.
+    /// Drops the queued submissions of attempts that their lanes have since replaced.
     fn drop_outdated(&mut self, conversation: ConversationId) {
         let Some(hosted) = self.hosted.get_mut(&conversation) else {
             return;
@@ -280,7 +281,7 @@ impl Home {
         }
     }
 
-    /// Begins a new tenure for lanes that asked while the old one was ending.
+    /// Begins a new tenure for lanes that opened while the old one was ending.
     fn load_for(&mut self, now: Moment, conversation: ConversationId, waiting: Vec<Waiting>) {
         let Some(first) = waiting.first() else { return };
         let mut hosted = Hosted::new(first.tenure, now);

@@ -1,4 +1,4 @@
-//! Forming transactions: as many conversations as fit, as many transactions as the database takes.
+//! Forms transactions, up to the batch size and each database's concurrency limit.
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ impl Home {
         });
     }
 
-    /// Starts one transaction; `false` when none can start.
+    /// Starts one transaction. Returns `false` if none can start.
     fn start_batch(&mut self, now: Moment, name: &DatabaseName, effects: &mut Vec<Effect>) -> bool {
         let homes = self
             .map
@@ -146,7 +146,7 @@ impl Home {
         true
     }
 
-    /// The next conversation of a database that may run now; one that failed before runs alone.
+    /// Returns a database's next conversation that may run. One that has failed repeatedly runs alone.
     fn next_ready(&mut self, now: Moment, name: &DatabaseName, first: bool) -> Option<ConversationId> {
         let mut deferred = None;
         let database = self.databases.get_mut(name)?;
@@ -160,7 +160,7 @@ impl Home {
                 continue;
             }
             if hosted.not_before > now {
-                // Not listed any more: the timer lists it again.
+                // The timer lists it again.
                 hosted.listed = false;
                 deferred = Some(hosted.not_before);
                 continue;
@@ -178,7 +178,7 @@ impl Home {
         found
     }
 
-    /// Moves a conversation's queue into a batch; whether it has to run alone.
+    /// Moves a conversation's queue into a batch. Returns whether it must run alone.
     fn take(
         &mut self,
         request: RequestId,

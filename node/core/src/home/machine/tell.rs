@@ -1,4 +1,4 @@
-//! Telling what has become durable: the senders, and then everybody whom it concerns.
+//! Reports committed entries: first to their senders, and then to their recipients.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ struct Told {
     moves: Option<RoomMove>,
 }
 
-/// Answers the senders, then hands the entries to delivery.
+/// Responds to the senders, and then hands the entries to delivery.
 pub(super) fn tell(
     conversation: ConversationId,
     members: &mut Option<Members>,
@@ -57,7 +57,7 @@ pub(super) fn tell(
     }));
 }
 
-/// Answers the senders; what is stored, in order, and the places that it erased.
+/// Responds to the senders. Returns the stored entries in order, and the `seq`s that they erased.
 fn answer_all(
     decided: Vec<(Queued, Verdict)>,
     (cursors, sets): (&[MemberCursor], &CursorSets),
@@ -92,7 +92,7 @@ fn answer_all(
                 }
             }
             Verdict::Known(known) => {
-                // Whoever stored it may have died before delivering it.
+                // The home that stored it may have failed before delivering it.
                 entries.push(Told {
                     entry: Arc::new(rebuild(submission, &known)),
                     session,
@@ -109,8 +109,9 @@ fn answer_all(
     (entries, erased)
 }
 
-/// Each entry goes to those who were in the room when it was stored: entries between two changes go together. Who came or
-/// went is told it at once, the others with what is next said to everybody.
+/// Addresses each entry to the accounts that were members when it was stored, grouping the entries between two
+/// membership changes. An account that joins or leaves is notified at once; the others get that entry with the next one
+/// for all members.
 fn tell_room(
     conversation: ConversationId,
     members: &mut Members,
@@ -134,7 +135,7 @@ fn tell_room(
             members.held_back.keep((entry, session));
             continue;
         }
-        // Of long ago: those of then find it by their own search.
+        // The members at that time are unknown. They find the entry by their own search.
         let Some(mut accounts) = members.at(entry.seq) else {
             continue;
         };
@@ -164,14 +165,14 @@ fn tell_room(
     effects.extend(groups.into_iter().map(Effect::Committed));
 }
 
-/// Tells an entry that is news to few to those, if anybody is told it.
+/// Returns the delivery of a quiet entry to its audience, if it has one.
 fn tell_concerned(
     conversation: ConversationId,
     members: &Members,
     entry: &Arc<Entry>,
     session: SessionId,
 ) -> Option<Committed> {
-    // Who comes sees nothing of before; the others are owed it.
+    // A new member sees no earlier entries. Other recipients need the held ones.
     let comes = matches!(entry.kind, EntryKind::RoomPassed | EntryKind::RoomPulled);
     let mut leaders = members.held_back.applied_to(entry.seq);
     let has_more = leaders.any(|leader| entry.audience.contains(&leader));

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Opens a room of so many members; whether the home had to read it.
+/// Opens a room with this many members. Returns whether the home had to load it.
 fn open_room(rig: &mut Rig, name: &str, attempt: u64, members: usize) -> bool {
     let lane = LaneId {
         session: SessionId(1),
@@ -28,7 +28,7 @@ fn open_room(rig: &mut Rig, name: &str, attempt: u64, members: usize) -> bool {
 }
 
 #[test]
-fn the_rooms_used_longest_ago_are_forgotten_when_their_members_are_too_many() {
+fn least_recently_used_rooms_are_evicted_at_the_member_limit() {
     let config = Config {
         max_room_members_held: 1_000,
         ..Config::default()
@@ -48,7 +48,7 @@ fn the_rooms_used_longest_ago_are_forgotten_when_their_members_are_too_many() {
 }
 
 #[test]
-fn a_room_larger_than_the_limit_is_held_all_the_same() {
+fn single_room_may_exceed_the_member_limit() {
     let config = Config {
         max_room_members_held: 1_000,
         ..Config::default()
@@ -65,7 +65,7 @@ fn a_room_larger_than_the_limit_is_held_all_the_same() {
 }
 
 #[test]
-fn conversations_beyond_the_limit_are_forgotten_unless_they_are_at_work() {
+fn conversations_beyond_the_limit_are_evicted_unless_busy() {
     let config = Config {
         max_conversations: 4,
         ..Config::default()

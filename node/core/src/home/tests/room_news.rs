@@ -18,14 +18,14 @@ fn applied(seq: u64, to: &[&str]) -> Verdict {
     verdict
 }
 
-/// Each with the places and whom they are told.
+/// Formats each delivery as its `seq`s and recipients.
 fn in_words(told: &[(Vec<u64>, Vec<String>)]) -> Vec<String> {
     let line = |(seqs, to): &(Vec<u64>, Vec<String>)| format!("{seqs:?} to {}", to.concat());
     told.iter().map(line).collect()
 }
 
 #[test]
-fn an_entry_of_a_room_goes_to_who_was_in_it_then() {
+fn room_entry_goes_to_the_members_at_its_commit() {
     let mut room = RoomRig::with(&["a", "b", "c"]);
     let told = room.verdicts(vec![
         stored_in_room(10, None, &[]),
@@ -44,7 +44,7 @@ fn an_entry_of_a_room_goes_to_who_was_in_it_then() {
         "[14, 15] to abd",
     ];
     let mut all = in_words(&told);
-    // What was decided together may go together.
+    // Entries of one transaction may be delivered together.
     if let Some(place) = all.iter().position(|line| line == "[11, 12, 13] to ab") {
         all.splice(
             place..=place,
@@ -55,13 +55,13 @@ fn an_entry_of_a_room_goes_to_who_was_in_it_then() {
 }
 
 #[test]
-fn who_comes_costs_the_others_nothing_until_somebody_speaks() {
+fn join_is_pushed_to_other_members_only_with_the_next_message() {
     let mut room = RoomRig::with(&["a", "b"]);
     let told = room.verdicts(vec![joined(10, "c"), joined(11, "d"), left(12, "c")]);
     assert_eq!(
         in_words(&told),
         ["[10] to c", "[11] to d", "[10, 11, 12] to c"],
-        "who goes is owed what it has not been told"
+        "a leaving member gets the held entries"
     );
     let told = room.verdicts(vec![stored_in_room(13, None, &[])]);
     assert_eq!(in_words(&told), ["[10, 11, 12, 13] to abd"]);
@@ -70,7 +70,7 @@ fn who_comes_costs_the_others_nothing_until_somebody_speaks() {
 }
 
 #[test]
-fn an_application_costs_only_those_who_lead() {
+fn join_request_is_pushed_only_to_leaders() {
     let mut room = RoomRig::with(&["a", "b", "c"]);
     let told = room.verdicts(vec![applied(10, &["a"])]);
     assert_eq!(in_words(&told), ["[10] to a"]);
@@ -80,14 +80,14 @@ fn an_application_costs_only_those_who_lead() {
     assert_eq!(
         in_words(&told),
         ["[12] to a", "[10, 11, 12] to bc"],
-        "who leads would see that something is missing"
+        "a leader that missed the request must see a gap"
     );
     let told = room.verdicts(vec![stored_in_room(13, None, &[])]);
     assert_eq!(in_words(&told), ["[13] to abc"]);
 }
 
 #[test]
-fn what_is_held_back_is_bounded() {
+fn held_back_entries_are_bounded() {
     let mut room = RoomRig::with(&["a"]);
     let last = 10 + 2 * HELD_BACK_MAX as u64;
     for seq in 10..last {

@@ -30,7 +30,7 @@ fn numbers(sessions: &[SessionEntry]) -> Vec<u64> {
 }
 
 #[test]
-fn the_oldest_yields_unless_the_login_before_was_a_moment_ago() {
+fn oldest_session_is_evicted_unless_the_last_login_is_recent() {
     let one = [session(1, 1, 50_000)];
     let soon = limits(1, 1).admit(&one, DeviceClass(1), 57_000);
     let (limit, wait_ms) = (DeviceLimit::Class, 3_000);
@@ -60,18 +60,18 @@ fn a_class_has_a_limit_of_its_own() {
     assert_eq!(refused.limit, DeviceLimit::Class);
     let refused = limits(2, 2).admit(&two, DeviceClass(2), 50_002).unwrap_err();
     assert_eq!(refused.limit, DeviceLimit::Account);
-    // The newest of the class takes the place of the class's oldest, and not that of the account's.
+    // The newest session evicts the oldest of its class, not the oldest of the account.
     let three = vec![session(1, 1, 1), session(2, 2, 2), session(3, 2, 3)];
     assert_eq!(numbers(&limits(3, 1).excess(three.clone())), [2]);
     assert_eq!(numbers(&limits(1, 1).excess(three)), [1, 2]);
 }
 
 #[test]
-fn clocks_that_differ_make_nobody_older_than_who_was_there_before() {
+fn clock_skew_never_dates_a_login_before_an_earlier_one() {
     let ahead = [session(1, 1, 90_000)];
     let logged_in_ms = limits(2, 2).admit(&ahead, DeviceClass(1), 50_000).unwrap();
     assert_eq!(logged_in_ms, 90_001);
-    // Far ahead is no reason to wait.
+    // A login far in the future causes no wait.
     assert_eq!(limits(1, 1).admit(&ahead, DeviceClass(1), 50_000), Ok(90_001));
 }
 
@@ -85,14 +85,14 @@ fn sessions() -> impl Strategy<Value = Vec<SessionEntry>> {
     })
 }
 
-/// What "older" means among sessions that logged in at one moment, too.
+/// Orders sessions by age, breaking ties by ID.
 fn age(entry: &SessionEntry) -> (u64, SessionId) {
     (entry.logged_in_ms, entry.session)
 }
 
 proptest! {
     #[test]
-    fn what_stays_is_within_the_limits_and_newer_than_what_yields(
+    fn kept_sessions_are_within_the_limits_and_newer_than_evicted_ones(
         all in sessions(), per_account in 1_usize..5, per_class in 1_usize..5,
     ) {
         let limits = limits(per_account, per_class);
@@ -106,12 +106,12 @@ proptest! {
         for entry in &yielding {
             let newer = stays.iter().filter(|other| age(other) > age(entry));
             let of_class = newer.clone().filter(|other| other.class == entry.class).count();
-            prop_assert!(of_class == per_class || newer.count() == per_account, "yields for nobody");
+            prop_assert!(of_class == per_class || newer.count() == per_account, "evicted without need");
         }
         if let Some(newest) = all.iter().max_by_key(|entry| age(entry)) {
             prop_assert!(stays.contains(newest));
         }
-        prop_assert!(limits.excess(stays).is_empty(), "asked again, nobody more yields");
+        prop_assert!(limits.excess(stays).is_empty(), "a second check evicts nothing");
     }
 
     #[test]
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn who_is_admitted_is_the_newest_and_stays(
+    fn admitted_session_is_the_newest_and_is_kept(
         all in sessions(), per_account in 1_usize..5, per_class in 1_usize..5,
         class in 0_i8..4, now_ms in 0_u64..40_000,
     ) {
@@ -138,12 +138,12 @@ proptest! {
                 prop_assert!(!numbers(&limits.excess(with)).contains(&99));
             }
             Err(refused) => {
-                // Only where somebody would have to yield, and for no longer than it takes.
+                // A login waits only if it would evict a session, and no longer than necessary.
                 let mut with = all.clone();
                 with.push(session(99, class, u64::MAX));
                 prop_assert!(with.len() > per_account
                     || with.iter().filter(|entry| entry.class.0 == class).count() > per_class);
-                // The clock of the login before may be ahead.
+                // The previous login's clock may be ahead.
                 prop_assert!((1..20_000).contains(&refused.wait_ms));
                 let later = now_ms + refused.wait_ms;
                 prop_assert!(limits.admit(&all, DeviceClass(class), later).is_ok());

@@ -1,4 +1,4 @@
-//! Writes: registrations, ends, heartbeats, and what the other owner passes on.
+//! Writes to the registry: registrations, logouts, heartbeats and replication from the other owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ impl Owner {
         let mut outgoing = Outgoing::default();
         let mut touched = BTreeSet::new();
         for registration in registrations {
-            // A node this view does not have (yet) would be looked up as absent: refused until views agree.
+            // Lookups would treat a session on a node outside this view as absent, so refuse it until the views agree.
             let known = self.view.may_have_sessions(&registration.entry.node);
             let place = placement::of_account(&registration.account);
             if !known || !self.is_primary(place) {
@@ -43,7 +43,8 @@ impl Owner {
         self.keep_device_limits(now, &touched, effects);
     }
 
-    /// Who is too many yields; its entry goes when its node says that it has ended.
+    /// Evicts the sessions above the device limits. An entry is removed when its node reports that the session has
+    /// ended.
     fn keep_device_limits(
         &self,
         now: Moment,
@@ -70,8 +71,8 @@ impl Owner {
         );
     }
 
-    /// Whether there are more entries at a place, live or not, than the lower limit allows: nearly nowhere, and only there it
-    /// is looked with each heartbeat who has to yield.
+    /// Returns whether an account key has more entries, live or not, than the lower device limit. This is rare, and
+    /// only such accounts are checked for evictions at each heartbeat.
     pub(super) fn is_crowded(&self, place: AccountPlace) -> bool {
         let limits = self.config.devices;
         limits
@@ -102,7 +103,8 @@ impl Owner {
         outgoing.send(effects);
     }
 
-    /// Renews what is here; returns what is not. `whole`: the last part of a list under the present view.
+    /// Renews the known sessions and returns the missing ones. `whole` marks the last part of a list under the current
+    /// view.
     pub(super) fn heartbeat(
         &mut self,
         now: Moment,
@@ -127,7 +129,7 @@ impl Owner {
             }
         }
         outgoing.send(effects);
-        // Who was told to yield and is still here has not heard it.
+        // Repeat evictions: a session that is still renewed has missed its own.
         crowded.retain(|place| self.is_primary(*place));
         let accounts = crowded.iter().flat_map(|place| self.accounts_at(*place));
         self.keep_device_limits(now, &accounts.cloned().collect(), effects);
@@ -180,7 +182,7 @@ impl Owner {
         {
             self.renewals.remove(session);
         }
-        // Also of one that is not here (yet): its node has not registered it anew, and will not.
+        // This also applies to a session that is missing here: its node had not registered it again, and never will.
         self.departed(now, registration.clone(), true);
     }
 }

@@ -1,9 +1,9 @@
-//! Accounts whose last session has ended.
+//! Departures: accounts whose last session has ended.
 //!
-//! Both owners of a shard notice each of them: by the word of the session's node, because nobody renewed the entry, or
-//! because the node left the view. The primary has whoever is to know told when nobody has come back in time; where it
-//! dies first, the other owner goes on. A primary that is not certain waits: after a change of the view the sessions
-//! that it misses register anew.
+//! Both owners of a shard notice each departure: the session's node reports it, the entry expires, or the node leaves
+//! the view. The primary announces it unless the account reconnects in time. If the primary fails first, the other
+//! owner takes over. A primary with an incomplete shard waits, because the missing sessions register again after a view
+//! change.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,20 +14,22 @@ use crate::presence::owner::{Outgoing, Owner};
 use crate::presence::{Config, Departure, Lookup, OwnerEffect, Registration, SessionEntry};
 use crate::time::Moment;
 
-/// How often it is looked for what is due, in milliseconds: each departure has a time of its own, and many come together.
+/// The interval between checks for due departures, in milliseconds. It batches departures, each of which has its own
+/// due time.
 const LOOK_MS: u64 = 500;
-/// Departures kept; of more nobody is told by this node. Each takes a few hundred bytes.
+/// The maximum number of departures kept. This node does not announce further ones. Each takes a few hundred bytes.
 const HELD_MAX: usize = 500_000;
-/// An owner that follows forgets a departure after so long, in milliseconds: the primary has told it and its word was lost.
+/// A follower drops a departure after this many milliseconds, assuming that the primary announced it and the
+/// notification was lost.
 const FOLLOWED_MS: u64 = 3_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// It may come back.
+    /// The account may still reconnect.
     Waits,
-    /// Whoever is to know is being told.
+    /// The announcement is in progress.
     BeingTold,
-    /// They have been; kept to recognise a session that was given up and lives.
+    /// Announced. The departure is kept to recognise a session that expired but is still open.
     Told,
 }
 
@@ -68,13 +70,13 @@ impl Held {
     }
 }
 
-/// All that an owner has noticed.
+/// The departures that an owner has noticed.
 #[derive(Debug, Default)]
 pub(super) struct Departures {
     held: BTreeMap<AccountId, Held>,
-    /// When one may be due.
+    /// When the next one may be due.
     pub(super) look_at: Option<Moment>,
-    /// Sessions of accounts that were told to be gone and are not.
+    /// Sessions of accounts that were announced as offline but are online.
     back: Vec<Registration>,
 }
 
@@ -86,21 +88,22 @@ impl Departures {
         }
     }
 
-    /// An account has lost its last session. `ended`: the session's node says so, else it was given up.
+    /// Records that an account has lost its last session. `ended` is set if the session's node reported it, and unset
+    /// if it expired or its node left.
     fn note(&mut self, now: Moment, registration: Registration, ended: bool) {
         let Registration { account, entry } = registration;
         let Some(held) = self.held.get_mut(&account) else {
             return self.hold(now, account, Held::new(now, vec![entry]));
         };
         match (held.step, held.knows(&entry)) {
-            // Said twice, or given up before.
+            // A duplicate report, or the session had expired before.
             (Step::Told, true) => {}
             (Step::Told | Step::BeingTold, false) => *held = Held::new(now, vec![entry]),
             (Step::Waits, false) => {
                 held.sessions.push(entry);
                 held.since = now;
             }
-            // Its client has the whole time for coming back.
+            // The client gets the full grace period to reconnect.
             (Step::Waits | Step::BeingTold, true) if ended => {
                 held.step = Step::Waits;
                 held.since = now;
@@ -109,13 +112,13 @@ impl Departures {
         }
     }
 
-    /// An account has a session.
+    /// Records that an account has a session.
     pub(super) fn came(&mut self, account: &AccountId, entry: &SessionEntry) {
         let Some(held) = self.held.get(account) else {
             return;
         };
         if held.step == Step::BeingTold {
-            // Judged when they have been told.
+            // This is resolved when the announcement completes.
             return;
         }
         if held.step == Step::Told && held.knows(entry) {
@@ -127,7 +130,7 @@ impl Departures {
         self.held.remove(account);
     }
 
-    /// The sessions of an account's departure.
+    /// Returns the sessions of an account's departure.
     pub(super) fn sessions_of(&self, account: &AccountId) -> &[SessionEntry] {
         self.held.get(account).map_or(&[], |held| &held.sessions)
     }
@@ -159,7 +162,7 @@ impl Departures {
         }
     }
 
-    /// The primary has told of a departure.
+    /// Records that the primary has announced a departure.
     fn followed(&mut self, now: Moment, departure: Departure) {
         let told = |entry: &SessionEntry| {
             let mut sessions = departure.sessions.iter();
@@ -170,18 +173,18 @@ impl Departures {
                 let held = place.get_mut();
                 (held.step, held.since) = (Step::Told, now);
             }
-            // It has come and gone again since.
+            // The account has logged in and out again since.
             Entry::Occupied(_) | Entry::Vacant(_) => {}
         }
     }
 
-    /// Departures that nobody has been told of, with the milliseconds since they were noticed.
+    /// Returns the unannounced departures, with the milliseconds since they were noticed.
     pub(super) fn untold(&self, now: Moment) -> impl Iterator<Item = (Departure, u64)> {
         let untold = self.held.iter().filter(|(_, held)| held.step != Step::Told);
         untold.map(move |(account, held)| (held.of(account), now.since_ms(held.since)))
     }
 
-    /// What has to be said of accounts that were told to be gone and are not.
+    /// Emits the accounts that were announced as offline but are online.
     pub(super) fn say_who_is_back(&mut self, effects: &mut Vec<OwnerEffect>) {
         if !self.back.is_empty() {
             effects.push(OwnerEffect::Back(std::mem::take(&mut self.back)));
@@ -190,7 +193,7 @@ impl Departures {
 }
 
 impl Owner {
-    /// An entry has gone; if it was the account's last one, that is a departure.
+    /// Records a departure if the removed entry was the account's last.
     pub(super) fn departed(&mut self, now: Moment, registration: Registration, ended: bool) {
         let place = placement::of_account(&registration.account);
         let shard = self.shards.get(&place.shard());
@@ -199,7 +202,7 @@ impl Owner {
         }
     }
 
-    /// Another owner has noticed a departure so long ago.
+    /// Adopts a departure that another owner noticed `age_ms` ago.
     pub(super) fn take_departure(&mut self, now: Moment, departure: Departure, age_ms: u64) {
         let place = placement::of_account(&departure.account);
         let shard = self.shards.get(&place.shard());
@@ -211,14 +214,14 @@ impl Owner {
         }
     }
 
-    /// The primary has told of departures.
+    /// Records departures that the primary has announced.
     pub(super) fn follow_told(&mut self, now: Moment, told: Vec<Departure>) {
         for departure in told {
             self.departures.followed(now, departure);
         }
     }
 
-    /// Whoever is to know of these departures has been told.
+    /// Records that the announcement of these departures has completed.
     pub(super) fn told(&mut self, now: Moment, accounts: &[AccountId], effects: &mut Vec<OwnerEffect>) {
         let mut outgoing = Outgoing::default();
         for account in accounts {
@@ -234,7 +237,7 @@ impl Owner {
             }
             (held.step, held.since) = (Step::Told, now);
             if let Some(entry) = live {
-                // It came back while they were told.
+                // The account reconnected during the announcement.
                 self.departures.held.remove(account);
                 let account = account.clone();
                 self.departures.back.push(Registration { account, entry });
@@ -248,7 +251,7 @@ impl Owner {
         }
     }
 
-    /// Has whoever is to know told of those who stayed away.
+    /// Announces the departures whose grace period has passed.
     pub(super) fn tell_departures(&mut self, now: Moment, effects: &mut Vec<OwnerEffect>) {
         if self.departures.look_at.is_none_or(|at| at > now) {
             return;
@@ -271,7 +274,7 @@ impl Owner {
                 .rfind(|entry| renewals.is_live(now, entry.session))
                 .cloned();
             if let Some(entry) = live {
-                // It came back while they were told, and nobody said how far that has got.
+                // The account reconnected during an announcement whose progress is unknown.
                 let account = account.clone();
                 back.push(Registration { account, entry });
                 return false;
@@ -289,7 +292,7 @@ impl Owner {
             if owners.follower == Some(name) {
                 return now.since_ms(held.since) < FOLLOWED_MS;
             }
-            // The shard has gone to others, who may not have seen it.
+            // The shard has moved to other owners, which may not have seen the departure.
             match outgoing.to(owners.primary) {
                 Some(primary) => {
                     primary.departures.push(held.of(account));

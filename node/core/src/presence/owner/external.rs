@@ -174,7 +174,7 @@ impl Owner {
         effects.extend(evicted.map(|(to, sessions)| OwnerEffect::Yield { to, sessions }));
     }
 
-    /// Follows the announcement of departures.
+    /// Cleans up after departures have been announced.
     pub(super) fn announced(&self, accounts: &[AccountId], effects: &mut Vec<OwnerEffect>) {
         // Left to expire, a lost node's sessions would count again if it restarted, and be announced twice.
         let orphans = accounts.iter().flat_map(|account| {

@@ -1,8 +1,8 @@
-//! When each session's node last said that it lives.
+//! The time of each session's last renewal.
 //!
-//! Every session of the cluster is renewed with every heartbeat, at both owners of its shard, and hardly anything else
-//! happens to those that are idle. So this stands apart from the entries: a renewal finds a number in one table, and no
-//! account's name is read, hashed or compared for it.
+//! Every heartbeat renews every session at both owners of its shard, and little else happens to idle sessions. Renewals
+//! are therefore kept apart from the entries: a renewal is one lookup by session ID, and never reads, hashes or
+//! compares an account's name.
 
 use std::collections::HashMap;
 
@@ -12,12 +12,12 @@ use crate::time::Moment;
 
 #[derive(Debug)]
 struct Renewal {
-    /// Where the entry is.
+    /// The key of the entry's account.
     place: AccountPlace,
     at: Moment,
 }
 
-/// One for each entry that an owner holds.
+/// One renewal for each entry that an owner holds.
 #[derive(Debug)]
 pub(super) struct Renewals {
     expiry_ms: u64,
@@ -25,7 +25,7 @@ pub(super) struct Renewals {
 }
 
 impl Renewals {
-    /// None. A session lives for so long without being renewed.
+    /// Creates an empty table. A session expires after `expiry_ms` without a renewal.
     pub(super) fn new(expiry_ms: u64) -> Self {
         Self {
             expiry_ms,
@@ -33,18 +33,17 @@ impl Renewals {
         }
     }
 
-    /// An entry came, or came again; its node was heard of at that moment.
+    /// Adds or refreshes a session whose node was last heard from at `at`.
     pub(super) fn insert(&mut self, session: SessionId, place: AccountPlace, at: Moment) {
         let renewal = self.sessions.entry(session).or_insert(Renewal { place, at });
         renewal.at = renewal.at.max(at);
     }
 
-    /// An entry has gone.
     pub(super) fn remove(&mut self, session: SessionId) {
         self.sessions.remove(&session);
     }
 
-    /// A session's node says that it lives; back comes its account's place, `None` when it is not here or has expired.
+    /// Renews a session and returns its account's key, or `None` if it is missing or has expired.
     pub(super) fn renew(&mut self, now: Moment, session: SessionId) -> Option<AccountPlace> {
         let renewal = self.sessions.get_mut(&session)?;
         if now.since_ms(renewal.at) >= self.expiry_ms {
@@ -54,19 +53,19 @@ impl Renewals {
         Some(renewal.place)
     }
 
-    /// Milliseconds since a session was renewed; `None` when it is not here or has expired.
+    /// Returns the milliseconds since a session was renewed, or `None` if it is missing or has expired.
     pub(super) fn age_ms(&self, now: Moment, session: SessionId) -> Option<u64> {
         let renewal = self.sessions.get(&session)?;
         Some(now.since_ms(renewal.at)).filter(|age_ms| *age_ms < self.expiry_ms)
     }
 
-    /// Whether a session is here and has not expired.
+    /// Returns whether a session is present and has not expired.
     pub(super) fn is_live(&self, now: Moment, session: SessionId) -> bool {
         self.age_ms(now, session).is_some()
     }
 
-    /// Forgets what has expired and tells where the entries are, in the order of the sessions' numbers: a simulated run
-    /// must not depend on the table's.
+    /// Removes and returns the expired sessions with their accounts' keys. They are sorted by ID, so that a simulated
+    /// run does not depend on the hash table's order.
     pub(super) fn take_expired(&mut self, now: Moment) -> Vec<(SessionId, AccountPlace)> {
         let expiry_ms = self.expiry_ms;
         let expired = self

@@ -1,4 +1,4 @@
-//! Becoming an owner: a snapshot of the other one, the writes since, or the word of every node.
+//! Warms up newly owned shards, from the other owner's snapshot and later writes, or from the heartbeats of all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::time::Moment;
 use crate::view::View;
 
 impl Owner {
-    /// Drops the shards that are not this node's any more, takes up new ones, and asks the other owner for those.
+    /// Drops the shards that have moved away, adds new ones, and requests their snapshots from the other owner.
     pub(super) fn change_view(&mut self, now: Moment, view: Arc<View>, effects: &mut Vec<OwnerEffect>) {
         let before = std::mem::replace(&mut self.view, view);
         self.strangers = true;
@@ -19,7 +19,7 @@ impl Owner {
             self.query_lost_nodes(&before, effects);
         }
         if before.hash() == self.view.hash() {
-            // Only who is on the way out has changed: whoever was heard of all sessions need not say them again.
+            // Only the set of draining nodes changed, so the complete heartbeats received so far still count.
             self.sweep(now);
             self.complete_if_all_heard();
             return;
@@ -60,7 +60,7 @@ impl Owner {
         }
     }
 
-    /// Every node that may have sessions has named them all: nothing can be missing here.
+    /// Marks the shards as complete once every node that may have sessions has listed them all.
     pub(super) fn complete_if_all_heard(&mut self) {
         if self.view.with_sessions().all(|node| self.heard.contains(node)) {
             let view = &self.view;
@@ -74,7 +74,7 @@ impl Owner {
         }
     }
 
-    /// All shards shared with another owner are asked for.
+    /// Requests a snapshot of all shards shared with another owner.
     pub(super) fn ask_snapshot(&self, other: &NodeName, effects: &mut Vec<OwnerEffect>) {
         let shared = |shard: &ShardId| self.view.owners(*shard).contains(&Some(other));
         let shards: Vec<ShardId> = self.shards.keys().copied().filter(shared).collect();
@@ -106,7 +106,8 @@ impl Owner {
                 });
                 Some(Snapshot {
                     shard,
-                    // An asker that is no primary by this view gets the entries, and no certainty.
+                    // A requester that is not a primary in this view gets the entries, but they are marked as
+                    // incomplete.
                     complete: !self.is_external() && half(shard).is_some_and(|half| state.is_certain(half)),
                     entries: live.collect(),
                     departures: departures.remove(&shard).unwrap_or_default(),
@@ -141,7 +142,7 @@ impl Owner {
     }
 }
 
-/// Who is written and asked for the accounts of one half of a shard.
+/// Returns the primary for one half of a shard's accounts.
 fn primary_of(view: &View, shard: ShardId, half: usize) -> Option<&NodeName> {
     let owners = view.owners(shard);
     owners

@@ -90,7 +90,7 @@ fn closing_the_window_completes_a_rollback_that_the_fence_has_decided() {
 }
 
 #[test]
-fn rollback_yields_to_a_window_that_the_fence_has_closed() {
+fn rollback_is_abandoned_if_the_fence_has_closed_the_window() {
     let mut drive = switched(Kind::Move);
     drive.settings.rollback = true;
     let effects = drive.lead(2);

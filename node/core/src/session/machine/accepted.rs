@@ -1,9 +1,9 @@
-//! The session's own submissions: each stored one is answered by its echo, once it is its turn.
+//! Echoes: each stored submission of the session is acknowledged by sending its entry back, in order.
 //!
-//! Mostly it is handed on like every entry of its conversation. But it may also lie before the place where this session
-//! begins, because the account's devices have confirmed it already: an earlier connection of this client, whose echo was
-//! lost with it, or another device of its class. Or it is passed over, because it was erased meanwhile. Then the echo goes out
-//! on its own, and moves nothing.
+//! Usually the echo is delivered like any other entry of its conversation. But the entry may lie before this session's
+//! starting position, because the account has already acknowledged it: on an earlier connection of this client that
+//! lost the echo, or on another device of its class. It may also have been skipped because it was erased. In these
+//! cases the echo is sent separately, and moves no cursor.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::session::machine::Session;
 use crate::time::Moment;
 
 impl Session {
-    /// A home has stored what this session submitted, or had stored it before.
+    /// Handles a submission of this session that a home has stored or recognised as a duplicate.
     pub(super) fn accepted(
         &mut self,
         now: Moment,
@@ -29,9 +29,9 @@ impl Session {
         let next = channel.is_some_and(|channel| channel.is_next(&entry));
         let shown = entry.shown_to(&self.account);
         if !past && !next && !shown {
-            // Nothing to wait for: a room that the account is not in would never give it.
+            // There is nothing to wait for: a room that the account is not in would never deliver it.
         } else if past && self.is_collected(conversation, &entry) {
-            // The offline batch that will be sent next shows it.
+            // The next offline batch contains it.
         } else if past {
             let handed_on = channel.is_some_and(|channel| channel.has_handed_on(&entry))
                 && !self.owed.take_passed_over(conversation, entry.seq);
@@ -40,7 +40,7 @@ impl Session {
             }
         } else {
             if shown && self.owed.waiting.len() >= self.config.max_owed_echoes {
-                // Too much waits for its turn.
+                // Too many echoes are waiting, so this one goes out of order.
                 effects.push(echo(conversation, entry.clone()));
             } else if shown && !self.config.mutations.forget_echoes() {
                 self.owed.waiting.push((conversation, entry.clone()));
@@ -49,7 +49,7 @@ impl Session {
         }
     }
 
-    /// Answers what is past without having been written.
+    /// Sends the waiting echoes that the position has passed without writing them.
     pub(super) fn answer_owed(&mut self, effects: &mut Vec<Effect>) {
         let channels = &self.channels;
         let is_past = |(conversation, entry): &mut (ConversationId, Arc<Entry>)| {
@@ -63,33 +63,34 @@ impl Session {
     }
 }
 
-/// Erased entries of the account's own that are remembered as passed over. Only those matter whose answers are on their way.
+/// The maximum number of the account's own skipped entries that are remembered. Only those whose home's response is
+/// still in flight matter.
 const PASSED_OVER_MAX: usize = 64;
 
-/// Own submissions that were stored and have not been written yet: whatever becomes of them on the way, their sender is
-/// answered.
+/// The session's stored submissions whose echoes have not been written. Each gets an echo, whatever happens to its
+/// entry.
 #[derive(Debug, Default)]
 pub(super) struct Owed {
     waiting: Vec<(ConversationId, Arc<Entry>)>,
-    /// Erased already when they were come upon, perhaps before the answer that they were stored.
+    /// Own entries that were skipped because they were already erased, possibly before the home's response arrived.
     passed_over: Vec<(ConversationId, Seq)>,
 }
 
 impl Owed {
-    /// Whether the client waits for an entry.
+    /// Returns whether the client is waiting for an entry's echo.
     pub(super) fn waits_for(&self, conversation: ConversationId, seq: Seq) -> bool {
         let mut waiting = self.waiting.iter();
         waiting.any(|(of, entry)| *of == conversation && entry.seq == seq)
     }
 
-    /// An entry is written, or in a batch that will be: that answers its sender.
+    /// Records that an entry was written or added to a batch, which serves as its echo.
     pub(super) fn shown(&mut self, conversation: ConversationId, seq: Seq) {
         self.waiting
             .retain(|(of, entry)| *of != conversation || entry.seq != seq);
         self.tidy();
     }
 
-    /// An entry of the account's own was passed over.
+    /// Records that one of the account's own entries was skipped.
     pub(super) fn passed_over(&mut self, conversation: ConversationId, seq: Seq) {
         if self.passed_over.len() >= PASSED_OVER_MAX {
             self.passed_over.remove(0);
@@ -105,7 +106,7 @@ impl Owed {
         place.map(|place| self.passed_over.remove(place)).is_some()
     }
 
-    /// An idle session keeps no buffer.
+    /// Frees the buffer when it is empty, so that an idle session holds none.
     fn tidy(&mut self) {
         if self.waiting.is_empty() {
             self.waiting = Vec::new();
@@ -113,7 +114,7 @@ impl Owed {
     }
 }
 
-/// Without a sync id: nothing moves, so there is nothing to confirm.
+/// Returns an echo. It has no sync ID, because it moves no cursor.
 fn echo(conversation: ConversationId, entry: Arc<Entry>) -> Effect {
     Effect::SendEntry {
         sync_id: None,

@@ -1,4 +1,4 @@
-//! Handing on: in order, within the window, backlog before live; what is missing is fetched.
+//! Sends entries in order and within the window, backlog before live ones, and fetches missing ones.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::session::{Effect, Position};
 use crate::time::Moment;
 
 impl Session {
-    /// Entries came from a home.
+    /// Handles entries from a home.
     pub(super) fn arrived(
         &mut self,
         now: Moment,
@@ -43,7 +43,7 @@ impl Session {
         self.pump(now, conversation, effects);
     }
 
-    /// The database says where the conversation stands, and what of it is not for this account.
+    /// Applies a conversation's stored state, and skips the range that is not visible to this account.
     pub(super) fn begin_at(&mut self, position: &Position, skip: Option<(Seq, Seq)>) {
         let is_new = !self.search.was_answered();
         if let Some(channel) = self.channels.get_mut(&position.conversation) {
@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    /// The database answered.
+    /// Handles the entries of a fetch.
     pub(super) fn fetched(
         &mut self,
         now: Moment,
@@ -64,7 +64,7 @@ impl Session {
         effects: &mut Vec<Effect>,
     ) {
         let retry_at = now.plus_ms(self.config.retry_ms);
-        // What was skipped is confirmed.
+        // Skipped entries count as acknowledged.
         self.move_cursor(now, conversation, effects);
         let Some(channel) = self.channels.get_mut(&conversation) else {
             return;
@@ -89,7 +89,7 @@ impl Session {
         self.pump(now, conversation, effects);
     }
 
-    /// Hands on what can be, and fetches what is missing.
+    /// Sends the held entries that are next, and fetches missing ones.
     pub(super) fn pump(&mut self, now: Moment, conversation: ConversationId, effects: &mut Vec<Effect>) {
         let first_held = loop {
             let Some(channel) = self.channels.get_mut(&conversation) else {
@@ -136,8 +136,8 @@ impl Session {
         self.schedule(until);
     }
 
-    /// [`Self::pump`] for every conversation that has something to hand on. Starts no more fetches than the window has room
-    /// for, because further entries would be discarded and read again.
+    /// Runs [`Self::pump`] for every conversation that is behind. Starts no more fetches than the window has room for,
+    /// because further entries would be discarded and read again.
     pub(super) fn pump_all(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         (self.blocked, self.has_deferred_fetches) = (false, false);
         let is_running = |channel: &Channel| channel.fetching_until.is_some_and(|until| until > now);
@@ -171,7 +171,7 @@ impl Session {
         }
     }
 
-    /// How many more entries may be handed on now.
+    /// Returns how many more entries may be sent.
     fn room(&self) -> usize {
         let full = self.unconfirmed.bytes() >= self.config.max_unconfirmed_bytes;
         if self.silent || self.stopped || full {
@@ -180,7 +180,7 @@ impl Session {
         self.window.saturating_sub(self.unconfirmed.entries())
     }
 
-    /// Live, while the conversation's backlog has not been delivered.
+    /// Returns whether a live entry must wait for the conversation's backlog.
     fn waits_behind_backlog(&self, conversation: ConversationId, entry: &Entry) -> bool {
         self.offline.holds_backlog()
             && self.channels.get(&conversation).is_some_and(|channel| {
@@ -190,7 +190,8 @@ impl Session {
             })
     }
 
-    /// Hands an entry on if it is the next one and may be; `true` also for one that is past.
+    /// Sends or skips an entry if it is next and the window allows it. Returns `true` if it did, or if the position is
+    /// already past the entry.
     fn try_hand_on(
         &mut self,
         now: Moment,
@@ -274,19 +275,20 @@ impl Session {
         });
     }
 
-    /// Whether it answers what this client submitted. Then the client's next frame counts as its confirmation: the
-    /// client submits again what was not answered. Another device does not know that there is anything to ask for.
+    /// Returns whether an entry is the echo of this client's own submission. The client's next frame acknowledges such
+    /// an echo, because the client resubmits anything that gets none. That does not hold for the account's other
+    /// devices, which cannot know that they missed an entry.
     fn answers_client(&self, conversation: ConversationId, entry: &Entry) -> bool {
         let believes = self.config.mutations.believe_any_frame();
         self.is_echo(entry) && (believes || self.owed.waits_for(conversation, entry.seq))
     }
 
-    /// Whether it is written without a sync id: the account's own, except in rooms.
+    /// Returns whether an entry is written without a sync ID: the account's own entries, except in rooms.
     fn is_echo(&self, entry: &Entry) -> bool {
         entry.sender == self.account && !entry.kind.is_of_room()
     }
 
-    /// Keeps an entry that came too early, if there is room; else it is fetched when its turn comes.
+    /// Keeps an out-of-order entry if there is room. Otherwise it is fetched later.
     fn hold(&mut self, conversation: ConversationId, entry: Arc<Entry>) {
         if self.held < self.config.max_held
             && let Some(channel) = self.channels.get_mut(&conversation)

@@ -26,8 +26,8 @@ impl Session {
         }
     }
 
-    /// Reads the cursor again if the session is past an entry that it never saw. That is usually a late copy of a confirmed entry,
-    /// but only the database can tell.
+    /// Reads the cursor again if the session is past an entry that it never saw. That is usually a late copy of an
+    /// acknowledged entry, but only the database can tell.
     pub(super) fn recheck_if_unseen(
         &mut self,
         now: Moment,

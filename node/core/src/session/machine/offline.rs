@@ -1,4 +1,5 @@
-//! Offline messages for a client that asks: batches, each after the confirmation of the one before, then the end.
+//! Offline messages on request: each batch follows the acknowledgement of the previous one, and an end marker follows
+//! the last.
 
 use std::sync::Arc;
 
@@ -26,8 +27,8 @@ impl Session {
         }
     }
 
-    /// The client did not ask in time: its backlog is pushed. Or it did, and nobody can tell all that waits for it: it is given
-    /// what is known.
+    /// Handles the timeouts. If the client sent no request, its backlog is pushed. If the search is incomplete, the
+    /// known entries are sent.
     pub(super) fn offline_wait_over(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         match self.offline {
             Offline::Waiting(until) if until <= now => {}
@@ -38,14 +39,15 @@ impl Session {
         self.pump_all(now, effects);
     }
 
-    /// A conversation that cannot be read keeps nothing else waiting: what is in it follows the end like any message.
+    /// Removes an unreadable conversation from the queue, so that it delays no other. Its entries are pushed after the
+    /// end marker.
     pub(super) fn offline_without(&mut self, conversation: ConversationId) {
         if let Offline::Sending(sending) = &mut self.offline {
             sending.queue.retain(|other| *other != conversation);
         }
     }
 
-    /// The search has answered: collects the first batch.
+    /// Starts collecting the first batch after the search.
     pub(super) fn offline_begin(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let behind = self.channels.iter().filter(|(_, channel)| channel.has_backlog());
         let queue = behind.map(|(conversation, _)| *conversation).collect();
@@ -56,7 +58,7 @@ impl Session {
         self.offline_step(now, effects);
     }
 
-    /// Fetches for the batch, sends it when it is full or nothing is left, and ends.
+    /// Fetches entries for the batch, sends it when it is full or nothing is left, and finally sends the end marker.
     pub(super) fn offline_step(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let until = now.plus_ms(self.config.answer_timeout_ms);
         let Offline::Sending(sending) = &mut self.offline else {
@@ -102,7 +104,7 @@ impl Session {
         sending.awaiting = true;
         sending.is_full = false;
         let mut entries = std::mem::take(&mut sending.batch);
-        // Stable, and timestamps never decrease within a conversation: its order stays.
+        // The sort is stable and timestamps never decrease within a conversation, so each keeps its order.
         entries.sort_by_key(|(_, entry)| entry.timestamp_ns);
         let due = now.plus_ms(self.config.confirm_timeout_ms);
         let sync_id = self.unconfirmed.add(entries.clone(), true, due);
@@ -111,7 +113,7 @@ impl Session {
             entries: entries.into_vec(),
         });
         self.schedule(due);
-        // What waited for the batch to be sent may follow it.
+        // Live entries that waited for the batch may follow it.
         self.pump_all(now, effects);
     }
 
@@ -121,7 +123,7 @@ impl Session {
             if !sending.awaiting && sending.queue.contains(&conversation))
     }
 
-    /// Whether an entry counts as handed on only because it is in the batch being collected.
+    /// Returns whether an entry counts as sent only because it is in the batch being collected.
     pub(super) fn is_collected(&self, conversation: ConversationId, entry: &Entry) -> bool {
         matches!(&self.offline, Offline::Sending(sending)
             if sending.batch.iter().any(|(of, other)| *of == conversation && other.seq == entry.seq))
@@ -175,7 +177,7 @@ impl Session {
         }
     }
 
-    /// The client does not confirm: the procedure ends all the same, and what it held stays undelivered.
+    /// Ends offline delivery for a client that does not acknowledge. Its entries stay undelivered.
     pub(super) fn offline_failed(&mut self, effects: &mut Vec<Effect>) {
         if matches!(self.offline, Offline::Sending(_) | Offline::Searching(_)) {
             self.offline = Offline::Idle;

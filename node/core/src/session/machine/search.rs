@@ -1,5 +1,5 @@
-//! Looking for undelivered messages: at registration, after a change of view, and at a periodic check if a push may have been
-//! lost.
+//! Searches for undelivered messages: at registration, after a view change, and at a periodic check if a push may have
+//! been lost.
 
 use crate::backoff::Backoff;
 use crate::session::backlog::Offline;
@@ -7,10 +7,10 @@ use crate::session::machine::Session;
 use crate::session::{Config, Effect, Position};
 use crate::time::Moment;
 
-/// After so many searches in a row that were not complete, a client that has asked is given what is known.
+/// After this many consecutive incomplete searches, a client that requested offline messages gets the known ones.
 const FAILURES_BEFORE_PARTIAL: u32 = 3;
 
-/// When the next search is due, or the running one has to be answered.
+/// The schedule and state of a session's searches.
 #[derive(Debug)]
 pub(super) struct Search {
     due: Moment,
@@ -20,12 +20,12 @@ pub(super) struct Search {
     began: Moment,
     /// Periodic searches skipped since then.
     skipped: u8,
-    /// Homes can find the session.
+    /// Whether homes can find the session in the presence registry.
     is_registered: bool,
     running_until: Option<Moment>,
-    /// Completely.
+    /// Whether any search has completed.
     answered: bool,
-    /// Failures since the last complete answer.
+    /// Failures since the last complete search.
     failures: u32,
 }
 
@@ -43,13 +43,13 @@ impl Search {
         }
     }
 
-    /// A search shall begin at `at` at the latest; one that runs already began too early.
+    /// Requests a search that begins by `at`. A search that is already running does not count.
     pub(super) fn want(&mut self, at: Moment) {
         self.due = self.due.min(at);
         self.is_wanted = true;
     }
 
-    /// It was not answered, or not completely: again after a wait that doubles.
+    /// Schedules a retry of a failed or incomplete search, with exponential backoff.
     pub(super) fn failed(&mut self, now: Moment, config: &Config) {
         self.running_until = None;
         let wait = Backoff::from_millis(config.retry_ms, config.search_retry_max_ms).delay_ms(self.failures);
@@ -57,7 +57,8 @@ impl Search {
         self.want(now.plus_ms(wait));
     }
 
-    /// Whether what is known has to do for a client that waits: a database that was only busy has answered by now.
+    /// Returns whether a waiting client should get a partial result. A database that was only busy would have responded
+    /// by then.
     fn has_failed_often(&self) -> bool {
         self.failures >= FAILURES_BEFORE_PARTIAL
     }
@@ -68,7 +69,7 @@ impl Search {
         self.failures = 0;
     }
 
-    /// At least one search was answered completely, so every listed conversation has its position.
+    /// Returns whether a search has completed, so that every listed conversation has a position.
     pub(super) fn was_answered(&self) -> bool {
         self.answered
     }

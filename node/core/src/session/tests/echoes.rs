@@ -1,4 +1,4 @@
-//! What answers a session's own submissions.
+//! The echoes of a session's own submissions.
 
 use super::*;
 
@@ -13,13 +13,13 @@ fn an_echo_counts_as_confirmed_at_the_next_frame() {
     };
     assert_eq!(written(&rig.event(accepted(1, false))), [(1, None)]);
     assert_eq!(rig.event(accepted(1, false)), []);
-    // The client said it again: it gets an answer again, and nothing moves.
+    // A resent submission gets another echo, and moves no cursor.
     assert_eq!(written(&rig.event(accepted(1, true))), [(1, None)]);
     assert_eq!(rig.event(Event::Frame), [moved(0, 1)]);
 }
 
 #[test]
-fn cursor_behind_echoes_waits_under_load_until_something_saves_it() {
+fn cursor_update_for_echoes_is_deferred_under_load() {
     let echoed = || {
         let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
         rig.event(Event::Accepted {
@@ -42,7 +42,7 @@ fn cursor_behind_echoes_waits_under_load_until_something_saves_it() {
     assert!(rig.session.caught_up().eq([(CHAT, Seq(2))]));
 }
 
-/// Said again after a break, by a session that does not know yet where it begins.
+/// A submission that is resent after a reconnect, before the session knows its position.
 fn repeated(seq: u64) -> Event {
     Event::Accepted {
         conversation: CHAT,
@@ -53,21 +53,21 @@ fn repeated(seq: u64) -> Event {
 }
 
 #[test]
-fn an_echo_that_was_lost_with_its_connection_comes_though_the_session_begins_behind_it() {
-    // The old session's client had sent further frames, so what it was not given counts as confirmed.
+fn lost_echo_is_sent_although_the_cursor_is_past_it() {
+    // The client sent further frames on the old session, so the lost echoes count as acknowledged.
     let answers = |rig: &mut Rig| [rig.undelivered(&[(CHAT, 3, 3)]), rig.fetched(vec![], 3, 3)].concat();
     for (place, outcome) in [(2, vec![(2, None)]), (3, vec![(3, None)]), (4, vec![(4, None)])] {
         let mut rig = Rig::new(Config::default());
         rig.event(Event::Registered);
         assert_eq!(written(&rig.event(repeated(place))), []);
         assert_eq!(written(&answers(&mut rig)), outcome);
-        // It is answered once.
+        // It is echoed only once.
         assert_eq!(
             written(&rig.push(4..=4, 3)),
             if place == 4 { vec![] } else { vec![(4, Some(1))] }
         );
     }
-    // The same where the place to begin at comes with the answer.
+    // The same holds if the cursor comes with the home's response.
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     let known = Event::Accepted {
         conversation: CHAT,
@@ -79,7 +79,7 @@ fn an_echo_that_was_lost_with_its_connection_comes_though_the_session_begins_beh
 }
 
 #[test]
-fn a_message_that_another_device_has_confirmed_first_is_answered_all_the_same() {
+fn message_acknowledged_first_by_another_device_is_echoed() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 5, 5)]);
     let first = Event::Accepted {
         conversation: CHAT,
@@ -91,7 +91,7 @@ fn a_message_that_another_device_has_confirmed_first_is_answered_all_the_same() 
 }
 
 #[test]
-fn a_message_that_is_erased_before_its_echo_was_due_is_answered() {
+fn message_erased_before_its_echo_is_still_echoed() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     let accepted = Event::Accepted {
         conversation: CHAT,
@@ -109,7 +109,7 @@ fn a_message_that_is_erased_before_its_echo_was_due_is_answered() {
 }
 
 #[test]
-fn a_message_that_is_found_erased_before_the_word_that_it_was_stored_is_answered() {
+fn message_found_erased_before_the_homes_response_is_echoed() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 1)]);
     let tombstone = Arc::new(Entry {
         kind: EntryKind::Tombstone,
@@ -127,7 +127,7 @@ fn a_message_that_is_found_erased_before_the_word_that_it_was_stored_is_answered
 }
 
 #[test]
-fn echoes_beyond_what_may_wait_are_written_ahead_of_their_turn() {
+fn echoes_beyond_the_limit_are_written_out_of_order() {
     let config = Config {
         max_owed_echoes: 2,
         ..Config::default()
@@ -140,7 +140,7 @@ fn echoes_beyond_what_may_wait_are_written_ahead_of_their_turn() {
     assert_eq!(written, [(13, None)]);
 }
 
-/// Another device of the account wrote something: the home tells this one.
+/// A push of an entry that another device of the account sent.
 fn written_elsewhere(seq: u64) -> Event {
     Event::Pushed {
         conversation: CHAT,
@@ -158,17 +158,17 @@ fn copy(sync_id: u32, seq: u64) -> Effect {
 }
 
 #[test]
-fn what_another_device_wrote_is_delivered_when_its_receipt_comes_and_not_with_any_frame() {
+fn copy_from_another_device_needs_a_receipt_not_just_a_frame() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(rig.event(written_elsewhere(1)), [copy(1, 1)]);
-    // It was sent before the client had anything of the copy.
+    // The client may have sent this frame before it received the copy.
     assert_eq!(rig.event(Event::Frame), []);
     assert!(!rig.session.is_settled());
     assert_eq!(rig.event(Event::Confirmed(1)), [moved(0, 1)]);
 }
 
 #[test]
-fn a_connection_that_gives_no_receipt_is_sent_the_copy_once_more_with_a_sync_id() {
+fn copy_without_a_receipt_is_resent_with_a_sync_id() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(rig.event(written_elsewhere(1)), [copy(1, 1)]);
     let due = rig.now + Config::default().confirm_timeout_ms;
@@ -177,7 +177,7 @@ fn a_connection_that_gives_no_receipt_is_sent_the_copy_once_more_with_a_sync_id(
 }
 
 #[test]
-fn a_submission_that_comes_before_the_word_that_it_was_stored_is_answered_once() {
+fn entry_that_overtakes_the_homes_response_is_echoed_once() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     assert_eq!(rig.event(written_elsewhere(1)), [copy(1, 1)]);
     let stored = Event::Accepted {

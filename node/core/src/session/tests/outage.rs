@@ -1,10 +1,10 @@
-//! A database that is away withholds only what it holds, and the client is told the end all the same.
+//! A database outage withholds only that database's entries, and the client still gets the end of its offline messages.
 
 use super::*;
 
 const AGAIN: Effect = Effect::FetchUndelivered { all: true };
 
-/// A session whose client has asked for what waits for it.
+/// Returns a session whose client has requested offline messages.
 fn asked() -> Rig {
     let mut rig = Rig::new(Config::default());
     rig.event(Event::Registered);
@@ -17,9 +17,9 @@ fn is_batch(effects: &[Effect]) -> bool {
 }
 
 #[test]
-fn what_is_known_is_handed_on_and_the_rest_looked_for_again() {
+fn partial_result_is_delivered_and_the_search_retried() {
     let mut rig = asked();
-    // A database that was only busy would have answered by now.
+    // A database that was only busy would have responded by now.
     for wait in [500, 1_000] {
         assert_eq!(rig.searched(&[(CHAT, 0, 1)], false), []);
         assert_eq!(rig.at(rig.now + wait - 1), []);
@@ -32,7 +32,7 @@ fn what_is_known_is_handed_on_and_the_rest_looked_for_again() {
         conversation: CHAT,
         cursor: Seq(1),
     });
-    // Again and again, ever more rarely.
+    // The retries back off up to the maximum.
     for wait in [2_000, 4_000, 4_000] {
         assert_eq!(rig.at(rig.now + wait - 1), []);
         assert_eq!(rig.at(rig.now + 1), [AGAIN]);
@@ -56,7 +56,7 @@ fn what_is_known_is_handed_on_and_the_rest_looked_for_again() {
 }
 
 #[test]
-fn a_search_that_finds_nothing_out_ends_in_time() {
+fn offline_request_ends_when_the_search_times_out() {
     for failed in [true, false] {
         let mut rig = asked();
         if failed {
@@ -71,7 +71,7 @@ fn a_search_that_finds_nothing_out_ends_in_time() {
 }
 
 #[test]
-fn a_conversation_that_cannot_be_read_keeps_nothing_else_waiting() {
+fn unreadable_conversation_delays_no_other() {
     for answered in [true, false] {
         let mut rig = asked();
         let other = Effect::FetchEntries {

@@ -1,4 +1,4 @@
-//! Notices that another class of the account's devices has been told of.
+//! Notices that another device class of the account has acknowledged.
 
 use super::*;
 use crate::conversation::{MemberCursor, Relations};
@@ -9,7 +9,7 @@ fn accepted(seq: u64) -> Arc<Entry> {
     Arc::new(notice)
 }
 
-/// Another class has confirmed everything up to here.
+/// Another class has acknowledged everything up to `seq`.
 fn up_to(seq: u64) -> SettledNotices {
     let cursor = MemberCursor {
         account: account("me"),
@@ -20,7 +20,7 @@ fn up_to(seq: u64) -> SettledNotices {
 }
 
 #[test]
-fn what_another_device_told_before_the_login_is_passed_over_but_no_message() {
+fn notices_acknowledged_before_login_are_skipped_but_not_messages() {
     let mut rig = Rig::new(Config::default());
     rig.event(Event::Registered);
     rig.event(Event::OfflineRequested);
@@ -41,9 +41,9 @@ fn what_another_device_told_before_the_login_is_passed_over_but_no_message() {
 }
 
 #[test]
-fn what_happens_during_a_session_is_told_though_another_device_was_faster() {
+fn notice_during_a_session_is_sent_even_if_acknowledged_elsewhere() {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 1, 1)]);
-    // A gap is filled from the database, which knows already what the other device has confirmed.
+    // The gap is fetched from the database, which already has the other device's cursor.
     assert_eq!(rig.push(3..=3, 1), [fetch(1, FIRST)]);
     let effects = rig.event(Event::Fetched {
         position: Position {
@@ -58,7 +58,7 @@ fn what_happens_during_a_session_is_told_though_another_device_was_faster() {
 }
 
 #[test]
-fn what_the_client_itself_has_asked_for_is_told_in_its_place() {
+fn notice_for_the_clients_own_request_is_sent_in_order() {
     let mut rig = Rig::new(Config::default());
     rig.event(Event::Registered);
     let own = Arc::new(Entry {

@@ -1,8 +1,8 @@
-//! Clients that close their connection over a frame that is larger than they take.
+//! Clients that close their connection when a frame exceeds their size limit.
 
 use super::*;
 
-/// More than goes into a frame that every client takes.
+/// Returns an entry that exceeds the frame limit of some clients.
 fn large(sender: &str, seq: u64) -> Arc<Entry> {
     let small = from(sender, seq);
     Arc::new(Entry {
@@ -28,7 +28,7 @@ fn said(entry: Arc<Entry>) -> Event {
     }
 }
 
-/// A session to which this has happened, and then its client has closed; up to where its cursor will be.
+/// Applies the events and closes the session for a large frame. Returns the resulting cursor.
 fn ends_at(events: Vec<Event>) -> Option<u64> {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
     for event in events {
@@ -50,13 +50,13 @@ fn the_first_large_message_counts_as_confirmed_and_no_other() {
 }
 
 #[test]
-fn where_nothing_large_was_sent_nothing_is_passed_over() {
+fn nothing_is_skipped_if_no_large_frame_was_sent() {
     assert_eq!(ends_at(vec![pushed(vec![entry(1)])]), None);
     assert_eq!(ends_at(vec![said(from("me", 1))]), None);
 }
 
 #[test]
-fn a_large_echo_is_passed_over_with_those_before_it() {
+fn large_echo_is_skipped_with_earlier_echoes() {
     assert_eq!(
         ends_at(vec![
             said(from("me", 1)),
@@ -68,7 +68,7 @@ fn a_large_echo_is_passed_over_with_those_before_it() {
 }
 
 #[test]
-fn of_a_large_message_and_a_large_echo_the_first_is_passed_over() {
+fn earlier_of_a_large_message_and_a_large_echo_is_skipped() {
     let message_first = vec![pushed(vec![large("peer", 1)]), said(large("me", 2))];
     assert_eq!(ends_at(message_first), Some(1));
     let echo_first = vec![said(large("me", 1)), pushed(vec![large("peer", 2)])];

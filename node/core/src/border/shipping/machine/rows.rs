@@ -8,7 +8,7 @@ use crate::border::shipping::{Effect, Owed, Scan, Settled, Stream};
 use crate::id::{ConversationId, Seq};
 use crate::time::Moment;
 
-/// A poll lists twice as many rows as were live in the last one, and so many more.
+/// A poll's limit is twice the number of live rows in the last poll, plus this.
 const SPARE_ROWS: usize = 64;
 const ROWS_PER_EXTRA_MS: usize = 20;
 const IDLE_AFTER_MS: u64 = 1_000;
@@ -199,7 +199,8 @@ impl Shipper {
                 self.rows.acknowledged.remove(&conversation);
             }
             Some(progress) => {
-                // Otherwise it finishes what it has and competes for a place again.
+                // An old conversation takes no new entries while others wait, so it finishes and competes for a place
+                // again.
                 let is_old = now.since_ms(progress.adopted) >= self.config.live_age_ms;
                 if progress.stream == Stream::Live && !(is_old && self.rows.is_crowded) {
                     progress.last = progress.last.max(owed.last);

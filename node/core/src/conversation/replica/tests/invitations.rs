@@ -40,7 +40,7 @@ impl Site {
         )
     }
 
-    /// Returns who has invited `d`, while it has not answered.
+    /// Returns the inviter of `d` while the invitation is open.
     fn inviter(&self) -> Option<AccountId> {
         let row = Some(self.row_of(account("d"))).filter(|row| row.standing.is_invited())?;
         Some(self.entries[row.invited_at.0 as usize - 1].0.sender.clone())

@@ -5,11 +5,11 @@ use crate::conversation::room::{Applied, Rank, Room, RoomMember, RoomMove, Stand
 use crate::conversation::{EntryKind, Refusal, Relation};
 use crate::id::{AccountId, ContentHash};
 
-/// For so long the same words are no new application: a minute.
+/// An identical join request within this time (one minute) is refused as a duplicate.
 const SAME_WORDS_NS: u64 = 60_000_000_000;
 
 impl Operation<'_> {
-    /// `account` takes part from this entry on, which tells it so.
+    /// Makes the account a member from this entry on, and addresses the entry to it.
     fn admit(&self, mut row: RoomMember, kind: EntryKind) -> Result<Step, Refusal> {
         if self.room.members >= self.found.members_max {
             return Err(Refusal::RoomFull);
@@ -31,7 +31,8 @@ impl Operation<'_> {
         })
     }
 
-    /// `account` takes part no more, if it did. Who is told of it sees this entry as its last.
+    /// Sets a standing other than membership, removing the account if it was a member. If `is_told`, this entry is the
+    /// last that it sees.
     fn part(&self, mut row: RoomMember, standing: Standing, kind: EntryKind, is_told: bool) -> Step {
         let was_member = row.standing.is_member();
         row.standing = standing;
@@ -68,7 +69,7 @@ impl Operation<'_> {
         }
     }
 
-    /// What account and room have done about each other before does not count.
+    /// Adds an account to a mirror, regardless of earlier bans and blocks.
     pub(super) fn admit_as_said(&self) -> Result<Step, Refusal> {
         self.by_system()?;
         let row = self.row(self.target);
@@ -87,7 +88,7 @@ impl Operation<'_> {
         Ok(self.part(row, Standing::default(), EntryKind::RoomKicked, true))
     }
 
-    /// Returns the sender's row, if nothing keeps the sender out.
+    /// Returns the sender's row if the sender may join.
     fn newcomer(&self) -> Result<RoomMember, Refusal> {
         self.not_cancelled()?;
         let row = self.row(self.sender);
@@ -118,7 +119,7 @@ impl Operation<'_> {
         self.part(row, Standing::default(), EntryKind::Unannounced, false)
     }
 
-    /// In an encrypted room, the founder must sign each new member.
+    /// Joins with a link. An encrypted room refuses links, because its founder must sign each new member.
     pub(super) fn join_by_link(&self) -> Result<Step, Refusal> {
         if self.found.is_encrypted || self.by_target().by_manager().is_err() {
             return Err(Refusal::InvitationInvalid);
@@ -132,7 +133,8 @@ impl Operation<'_> {
             return self.admit(row, EntryKind::RoomPassed);
         }
         let at_ns = self.found.now_ns;
-        // Each costs those who lead a notice, and the room an entry. Later they are told again: they may have missed it.
+        // Each request costs an entry and a notice to every leader. A later repeat is allowed, because they may have
+        // missed the first.
         let is_repeated =
             |before: Applied| before.words == words && before.at_ns.abs_diff(at_ns) < SAME_WORDS_NS;
         if row.standing == Standing::APPLIED && row.applied.is_some_and(is_repeated) {
@@ -192,7 +194,7 @@ impl Operation<'_> {
         self.admit(row, kind)
     }
 
-    /// It is allowed exactly where a pull is. A join request counts as consent.
+    /// Invites an account, with the same permissions as a pull. A pending join request counts as consent.
     pub(super) fn invite(&self) -> Result<Step, Refusal> {
         let (pulled, mut row) = (self.pull()?, self.row(self.target));
         match row.standing {
@@ -273,7 +275,7 @@ impl Operation<'_> {
     }
 }
 
-/// A block outlives whatever else ends.
+/// Resets a relation, unless it is a block.
 fn keeps_block(side: Relation) -> Relation {
     match side {
         Relation::Blocked => Relation::Blocked,

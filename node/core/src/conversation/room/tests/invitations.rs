@@ -1,4 +1,4 @@
-//! What the home decides about invitations and links when a request has passed the service's earlier checks.
+//! The home's checks of invitations and links, which follow those of the service.
 
 use super::*;
 use RoomOperation::{Accept, Ban, Decline, Encrypt, Invite, Join, JoinByLink, Kick, Leave, Message};

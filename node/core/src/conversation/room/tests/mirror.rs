@@ -1,11 +1,11 @@
-//! Rooms whose members are said elsewhere.
+//! Mirrors: rooms that follow an external member list.
 
 use super::*;
 
 pub(super) const SYSTEM: &str = "|system";
 
 impl World {
-    /// A room with these members, as the system has made it.
+    /// Returns a mirror with these members.
     pub(super) fn mirror(members: &[&str]) -> Self {
         let mut world = Self::default();
         world.become_mirror().unwrap();
@@ -26,7 +26,7 @@ impl World {
 }
 
 #[test]
-fn it_has_the_members_that_the_system_takes_in() {
+fn mirror_has_the_members_that_the_system_admits() {
     let mut world = World::mirror(&["p"]);
     assert_eq!((world.room().members, world.room().founder()), (1, None));
     let before = world.done("p", "p", RoomOperation::Message);
@@ -37,13 +37,16 @@ fn it_has_the_members_that_the_system_takes_in() {
     );
     let said = world.done("p", "p", RoomOperation::Message);
     assert_eq!(world.shown("q"), [came.seq.0, said.seq.0]);
-    assert!(!world.shown("p").contains(&came.seq.0), "it is news to one");
+    assert!(
+        !world.shown("p").contains(&came.seq.0),
+        "only the added account is notified"
+    );
     let went = world.done(SYSTEM, "p", RoomOperation::Dismiss);
     world.done("q", "q", RoomOperation::Message);
     assert_eq!(
         world.shown("p").last_chunk(),
         Some(&[before.seq.0, said.seq.0, went.seq.0]),
-        "that it has to go is the last"
+        "its removal is the last entry that it sees"
     );
     assert_eq!(
         world.ask("p", "p", RoomOperation::Message),
@@ -53,7 +56,7 @@ fn it_has_the_members_that_the_system_takes_in() {
 }
 
 #[test]
-fn who_is_second_changes_nothing() {
+fn repeated_mirror_operation_changes_nothing() {
     let mut world = World::mirror(&["p"]);
     let before = world.state.clone();
     assert_eq!(world.become_mirror(), Err(Refusal::AlreadyMember));
@@ -70,7 +73,7 @@ fn who_is_second_changes_nothing() {
 }
 
 #[test]
-fn nobody_else_changes_it() {
+fn only_the_system_changes_a_mirror() {
     use RoomOperation::*;
     let world = World::mirror(&["p", "q"]);
     for by in ["p", "s"] {
@@ -90,7 +93,7 @@ fn nobody_else_changes_it() {
 }
 
 #[test]
-fn the_system_changes_no_room_of_others() {
+fn system_cannot_change_members_of_an_ordinary_room() {
     let world = World::with_members(true);
     for (operation, target) in [(RoomOperation::Admit, "s"), (RoomOperation::Dismiss, "p")] {
         assert_eq!(
@@ -101,7 +104,7 @@ fn the_system_changes_no_room_of_others() {
 }
 
 #[test]
-fn a_room_that_is_there_becomes_one_with_its_members() {
+fn existing_room_becomes_a_mirror_with_its_members() {
     let mut world = World::with_members(false);
     world.done("f", "p", RoomOperation::Ban);
     world.done("q", "q", RoomOperation::Block);
@@ -109,7 +112,7 @@ fn a_room_that_is_there_becomes_one_with_its_members() {
     assert!(world.room().is_mirror() && world.room().managers.is_empty());
     assert_eq!(world.room().members, 2);
     assert_eq!(world.ask("f", "m", RoomOperation::Kick), Err(Refusal::NotAllowed));
-    // What they have done about each other before does not count.
+    // Earlier bans and blocks do not apply.
     for member in ["p", "q"] {
         world.done(SYSTEM, member, RoomOperation::Admit);
         world.done(member, member, RoomOperation::Message);
@@ -117,7 +120,7 @@ fn a_room_that_is_there_becomes_one_with_its_members() {
 }
 
 #[test]
-fn it_is_not_larger_than_a_room_may_be() {
+fn mirror_obeys_the_member_limit() {
     let mut world = World::mirror(&["a", "b", "c", "d", "e"]);
     assert_eq!(
         world.ask(SYSTEM, "g", RoomOperation::Admit),
@@ -128,10 +131,10 @@ fn it_is_not_larger_than_a_room_may_be() {
 }
 
 proptest! {
-    /// Whatever others try: members are exactly those whom the system took in last, and each sees exactly the messages said
-    /// while it was one.
+    /// Whatever other accounts try, the members are exactly those that the system has admitted and not dismissed, and
+    /// each sees exactly the messages sent during its membership.
     #[test]
-    fn laws_of_mirrors(steps in prop::collection::vec((any_operation(), 0..4u8), 1..60)) {
+    fn mirrors_keep_their_invariants(steps in prop::collection::vec((any_operation(), 0..4u8), 1..60)) {
         const NAMES: [&str; 7] = ["f", "m", "p", "q", "a", "b", "c"];
         let mut world = World::mirror(&[]);
         let mut members: Vec<&str> = Vec::new();

@@ -23,7 +23,7 @@ impl World {
         self.clone().ask(by, by, operation).err()
     }
 
-    /// Returns the refusals of all that a member can say; `own` is a message of that member.
+    /// Returns the refusals for each way in which a member can send; `own` is a message of that member.
     fn speech(&self, by: &str, own: Mid) -> [Option<Refusal>; 4] {
         [Message, Application, Edit(own), React(own)].map(|operation| self.refusal(by, operation))
     }

@@ -47,7 +47,7 @@ fn unregister(owner: &mut Owner, now: u64, registration: &Registration) {
     run(owner, now, OwnerEvent::Unregister { registrations });
 }
 
-/// Every node of the view names these sessions as all it has.
+/// Sends a complete heartbeat from every node of the view, with these sessions.
 fn report(owner: &mut Owner, now: u64, view: &View, sessions: &[(&str, u64)]) {
     for other in view.nodes() {
         let own = sessions.iter().filter(|(at, _)| node(at) == other.name);
@@ -68,7 +68,7 @@ fn certain(name: &str, view: &Arc<View>) -> Owner {
     owner
 }
 
-/// Who is told to be gone at a moment.
+/// Returns the accounts that are announced as offline at a moment.
 fn gone(owner: &mut Owner, now: u64) -> Vec<AccountId> {
     let effects = run(owner, now, OwnerEvent::Timer).into_iter();
     let gone = effects.filter_map(|effect| match effect {
@@ -86,7 +86,7 @@ fn back(effects: &[OwnerEffect]) -> usize {
     back.sum()
 }
 
-/// The writes that an owner passes on reach the other one.
+/// Delivers an owner's replicated writes to the other owner.
 fn pass_on(effects: Vec<OwnerEffect>, from: &str, now: u64, other: &mut Owner) {
     for effect in effects {
         if let OwnerEffect::Replicate { changes, .. } = effect {
@@ -97,7 +97,7 @@ fn pass_on(effects: Vec<OwnerEffect>, from: &str, now: u64, other: &mut Owner) {
 }
 
 #[test]
-fn who_stays_away_is_told_once_and_who_comes_back_is_not() {
+fn departure_is_announced_once_and_a_reconnect_is_not() {
     let view = view(&["n0"]);
     let mut owner = certain("n0", &view);
     let [stays, returns] = ["gone", "back"].map(|name| AccountId::new(name).unwrap());
@@ -109,19 +109,19 @@ fn who_stays_away_is_told_once_and_who_comes_back_is_not() {
     assert_eq!(gone(&mut owner, 5_900), []);
     register(&mut owner, 5_900, &session(&returns, 2, "n0"));
     assert_eq!(gone(&mut owner, 6_500), std::slice::from_ref(&stays));
-    assert_eq!(gone(&mut owner, 9_000), [], "they are being told");
+    assert_eq!(gone(&mut owner, 9_000), [], "the announcement is in progress");
     assert_eq!(
         gone(&mut owner, 17_000),
         std::slice::from_ref(&stays),
-        "nobody said that they were"
+        "the announcement was not confirmed"
     );
     run(&mut owner, 17_100, OwnerEvent::Told(vec![stays]));
-    assert_eq!(gone(&mut owner, 30_000), [], "nobody has renewed its session");
+    assert_eq!(gone(&mut owner, 30_000), [], "its session was not renewed");
     assert_eq!(gone(&mut owner, 36_000), [returns]);
 }
 
 #[test]
-fn an_account_with_another_session_has_not_gone() {
+fn account_with_another_session_has_no_departure() {
     let view = view(&["n0"]);
     let mut owner = certain("n0", &view);
     let account = AccountId::new("alice").unwrap();
@@ -133,7 +133,7 @@ fn an_account_with_another_session_has_not_gone() {
 }
 
 #[test]
-fn sessions_of_a_node_that_died_are_told_by_the_owner_that_is_left() {
+fn surviving_owner_announces_departures_of_a_failed_node() {
     let three = view(&["n0", "n1", "n2"]);
     let (mut primary, mut follower) = (certain("n1", &three), certain("n0", &three));
     let account = (0..)
@@ -154,7 +154,7 @@ fn sessions_of_a_node_that_died_are_told_by_the_owner_that_is_left() {
         report(&mut follower, 7_100, &two, &[]);
         assert_eq!(gone(&mut follower, 8_000), [account]);
     } else {
-        // The new primary has it from a snapshot.
+        // The new primary gets the departure from a snapshot.
         let mut new = Owner::new(Config::default(), node("n2"), two.clone(), Moment(1_000));
         let shards = vec![placement::shard(&account)];
         let from = node("n2");
@@ -170,14 +170,14 @@ fn sessions_of_a_node_that_died_are_told_by_the_owner_that_is_left() {
 }
 
 #[test]
-fn a_new_owner_that_is_not_complete_tells_nobody_to_be_gone() {
+fn incomplete_owner_announces_no_departure() {
     let two = view(&["n0", "n1"]);
     let account = account_of("n0", &two);
     let mut owner = Owner::new(Config::default(), node("n0"), two.clone(), Moment(0));
     let [phone, desk] = [(1, "n0"), (2, "n1")].map(|(number, at)| session(&account, number, at));
     register(&mut owner, 0, &phone);
     unregister(&mut owner, 100, &phone);
-    // The other session has not been registered anew yet.
+    // The other session has not been registered again yet.
     assert_eq!(gone(&mut owner, 30_000), []);
     register(&mut owner, 30_100, &desk);
     report(&mut owner, 30_200, &two, &[("n1", 2)]);
@@ -185,7 +185,7 @@ fn a_new_owner_that_is_not_complete_tells_nobody_to_be_gone() {
 }
 
 #[test]
-fn a_session_that_was_given_up_and_lives_is_said_to_be_back() {
+fn expired_session_that_is_still_open_is_announced_as_back() {
     let two = view(&["n0", "n1"]);
     let account = account_of("n0", &two);
     let mut owner = certain("n0", &two);
@@ -195,17 +195,17 @@ fn a_session_that_was_given_up_and_lives_is_said_to_be_back() {
     assert_eq!(gone(&mut owner, 22_000), std::slice::from_ref(&account));
     run(&mut owner, 22_100, OwnerEvent::Told(vec![account.clone()]));
     assert_eq!(back(&register(&mut owner, 30_000, &silent)), 1);
-    // One that logs in is news of its own node.
+    // A new login is announced by its own node.
     unregister(&mut owner, 31_000, &silent);
     assert_eq!(gone(&mut owner, 37_000), std::slice::from_ref(&account));
     let login = session(&account, 2, "n1");
     assert_eq!(back(&register(&mut owner, 37_100, &login)), 0);
     let told = run(&mut owner, 37_200, OwnerEvent::Told(vec![account]));
-    assert_eq!(back(&told), 1, "it came while they were told");
+    assert_eq!(back(&told), 1, "it reconnected during the announcement");
 }
 
 #[test]
-fn who_came_back_before_everybody_was_told_is_not_told_to_be_gone_again() {
+fn reconnect_during_the_announcement_stops_its_retries() {
     let view = view(&["n0"]);
     let mut owner = certain("n0", &view);
     let account = AccountId::new("alice").unwrap();
@@ -220,7 +220,7 @@ fn who_came_back_before_everybody_was_told_is_not_told_to_be_gone_again() {
 }
 
 #[test]
-fn what_was_told_is_not_told_again_by_the_other_owner() {
+fn other_owner_does_not_repeat_an_announcement() {
     let two = view(&["n0", "n1"]);
     let account = account_of("n0", &two);
     let (mut primary, mut follower) = (certain("n0", &two), certain("n1", &two));
