@@ -1,10 +1,10 @@
-//! Membership, trust and agreement: gossip, peer links, control group.
+//! Membership, trust and consensus: gossip, peer links and the control group.
 //!
-//! * [`keyring`], [`seal`]: the cluster secret, and datagrams that only its holders read or write.
-//! * [`membership`]: who is alive and serves.
-//! * [`tls`]: mutual TLS with the cluster's certificates, replaced while in use.
-//! * [`links`]: connections between nodes.
-//! * [`control`]: the agreement on the partition map.
+//! - [`keyring`], [`seal`]: the cluster secret, and the encryption of gossip datagrams.
+//! - [`membership`]: the live and serving nodes.
+//! - [`tls`]: mutual TLS with the cluster's certificates, which are reloaded at runtime.
+//! - [`links`]: connections between nodes.
+//! - [`control`]: the Raft group that replicates the partition map.
 
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]

@@ -1,11 +1,10 @@
-//! What this crate measures.
+//! The metrics of gossip and the control group.
 
 use crate::membership::{MemberState, Members};
 use crate::seal::Rejection;
 use tim_telemetry::names;
 use tim_telemetry::{Counter, Gauge, attribute, counter, gauge};
 
-/// Gossip and what it shows.
 pub(crate) struct GossipMetrics {
     rejected: Counter,
     members: Gauge,
@@ -43,7 +42,6 @@ impl GossipMetrics {
     }
 }
 
-/// The control group.
 pub(crate) struct ControlMetrics {
     leader: Gauge,
     term: Gauge,

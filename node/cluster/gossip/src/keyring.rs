@@ -1,8 +1,8 @@
-//! The cluster's key ring: who holds one of these secrets is trusted as a member.
+//! The cluster's key ring. A node that holds one of these secrets is trusted as a member.
 //!
-//! From each secret three things are derived by labelled HKDF-SHA-256, so that none of them tells anything about the
-//! secret or about another one: the gossip key, the handshake key, and a tag that names the key on the wire. A ring holds
-//! several keys while one replaces another: everything is sealed under the primary and opened under any.
+//! Labelled HKDF-SHA-256 derives three values from each secret, none of which reveals the secret or the others: the
+//! gossip key, the handshake key, and a tag that identifies the key on the wire. During a rotation the ring holds
+//! several keys. Nodes encrypt with the primary key and decrypt with any.
 
 use aws_lc_rs::{hkdf, hmac};
 use base64::Engine;
@@ -11,46 +11,41 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use zeroize::{Zeroize, Zeroizing};
 
-/// Bytes of a secret, and of what is derived from it.
+/// The length of a secret, and of each key derived from it.
 pub const SECRET_BYTES: usize = 32;
-/// Bytes of the tag that names a key on the wire.
+/// The length of the tag that identifies a key on the wire.
 pub const KEY_TAG_BYTES: usize = 8;
-/// Most keys of one ring: one in use, one coming, some slack for a forgotten one.
+/// The maximum number of keys in a ring: the current one, the next one, and some spare for keys that were not removed.
 pub const KEYS_MAX: usize = 8;
 
 const LABEL_GOSSIP: &[u8] = b"tim gossip v1";
 const LABEL_HANDSHAKE: &[u8] = b"tim handshake v1";
 const LABEL_TAG: &[u8] = b"tim key tag v1";
 
-/// The name of a key on the wire.
+/// Identifies a key on the wire.
 pub type KeyTag = [u8; KEY_TAG_BYTES];
 
-/// A key ring that cannot be used. Nothing was changed; it heals when the file does.
+/// Why a key ring cannot be used. Nothing was changed, and correcting the file clears the error.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyRingError {
-    /// The file cannot be read; try again.
+    /// The file cannot be read. A retry may succeed.
     #[error("key ring {path}: {source}")]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
-    /// The text is no TOML of the expected form.
+    Unreadable { path: PathBuf, source: std::io::Error },
+    /// The text is not TOML of the expected form.
     #[error("invalid key ring format: {0}")]
     Malformed(String),
     /// A secret is not 32 bytes in base64.
     #[error("key \"{id}\" is not {SECRET_BYTES} bytes in base64")]
     Secret {
-        /// The key.
+        /// The key's ID.
         id: String,
     },
-    /// The primary names no key, or an id is there twice, or there are too many keys.
+    /// The primary names no key, an ID is duplicated, or there are too many keys.
     #[error("key ring is inconsistent: {0}")]
     Inconsistent(String),
 }
 
-/// One key with what is derived from it.
+/// One key of the ring, in its derived forms.
 pub struct ClusterKey {
     id: String,
     tag: KeyTag,
@@ -73,12 +68,12 @@ impl ClusterKey {
         })
     }
 
-    /// The name the ring's file gives it; not a secret.
+    /// Returns the key's ID in the ring's file. It is not secret.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Its name on the wire.
+    /// Returns the tag that identifies the key on the wire.
     pub fn tag(&self) -> KeyTag {
         self.tag
     }
@@ -87,7 +82,7 @@ impl ClusterKey {
         &self.gossip
     }
 
-    /// The key that proves membership when two nodes connect.
+    /// Returns the key that proves membership when two nodes connect.
     pub fn handshake(&self) -> &hmac::Key {
         &self.handshake
     }
@@ -102,7 +97,7 @@ impl fmt::Debug for ClusterKey {
     }
 }
 
-/// HKDF-SHA-256 without salt, into `N` bytes; `None` only if `N` were beyond what HKDF gives.
+/// Derives `N` bytes with unsalted HKDF-SHA-256. Returns `None` only if `N` exceeds HKDF's output limit.
 pub(crate) fn expand<const N: usize>(secret: &[u8], info: &[&[u8]]) -> Option<Zeroizing<[u8; N]>> {
     struct Length(usize);
     impl hkdf::KeyType for Length {
@@ -141,12 +136,12 @@ struct KeyEntry {
 }
 
 impl KeyRing {
-    /// Reads a ring from the text of its file.
+    /// Parses the text of a ring's file.
     ///
     /// # Errors
-    /// Says what is wrong with the text, never a secret of it.
+    /// If the text is invalid. The error never contains a secret.
     pub fn parse(text: &str) -> Result<Self, KeyRingError> {
-        // The parser's own message may quote the line, and with it a secret: only its place is passed on.
+        // The parser's message may quote the line, including a secret, so only the line number is reported.
         let file: RingFile = toml::from_str(text).map_err(|error| {
             let line = error.span().map_or(1, |span| {
                 text.get(..span.start)
@@ -193,12 +188,12 @@ impl KeyRing {
         Self::parse(&Zeroizing::new(text))
     }
 
-    /// The key that everything new is sealed and proved with.
+    /// Returns the key that is used for encrypting and for handshakes.
     pub fn primary(&self) -> &ClusterKey {
         &self.keys[self.primary]
     }
 
-    /// The key of that tag, if the ring holds it.
+    /// Returns the key with this tag, if the ring holds it.
     pub fn find(&self, tag: &[u8]) -> Option<&ClusterKey> {
         self.keys.iter().find(|key| key.tag == tag)
     }
@@ -241,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_derived_differs_by_secret_and_by_purpose() {
+    fn derived_keys_differ_by_secret_and_purpose() {
         let ring = ring("k1", &[("k1", ONE), ("k2", TWO)]).unwrap();
         let (one, two) = (&ring.keys[0], &ring.keys[1]);
         assert_ne!(one.gossip(), two.gossip());
@@ -250,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_derivation_is_fixed_for_ever() {
+    fn key_derivation_matches_its_golden_vector() {
         // Computed with another implementation of HKDF (RFC 5869).
         let key = ring("k1", &[("k1", ONE)]).unwrap();
         let hex: String = key

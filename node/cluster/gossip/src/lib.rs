@@ -1,10 +1,10 @@
-//! Gossip without clock and socket: what turns bytes from the network into members, and back.
+//! Gossip without I/O: turns datagrams into a member list, and produces the datagrams to send.
 //!
-//! * [`keyring`]: the cluster secret, and what is derived from it.
-//! * [`seal`]: datagrams that only its holders read or write, each of which counts once.
-//! * [`membership`]: the protocol, events in and effects out.
+//! - [`keyring`]: the cluster secrets and the keys derived from them.
+//! - [`seal`]: authenticated encryption of datagrams, with replay protection.
+//! - [`membership`]: the protocol as a state machine.
 //!
-//! `tim-cluster` runs it over UDP. It is a crate of its own so that its decoders are fuzzed without building the rest.
+//! `tim-cluster` runs it over UDP. It is a separate crate so that its decoders can be fuzzed without building the rest.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,22 +1,21 @@
-//! Histograms one below the other as text, which openraft's statistics can print.
+//! A text rendering of histograms, for openraft's statistics.
 
 use std::fmt;
 
 use crate::Histogram;
 
-/// Named histograms; printed, each is its name and one `≤ largest value: count` per bucket that counted something.
+/// Named histograms. Each is printed as its name and one `≤ largest value: count` per non-empty bucket.
 #[derive(Debug, Default)]
 pub struct AsciiChart {
     rows: Vec<(String, Histogram)>,
 }
 
 impl AsciiChart {
-    /// Without a row.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With one more row.
+    /// Adds a row.
     #[must_use]
     #[allow(clippy::should_implement_trait, reason = "the name that openraft calls")]
     pub fn add(mut self, name: impl Into<String>, histogram: Histogram) -> Self {

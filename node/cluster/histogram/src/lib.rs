@@ -1,10 +1,11 @@
-//! Counts openraft's batch sizes and durations in 65 buckets, one per bit length, and computes nothing ahead.
+//! A minimal histogram for openraft's batch sizes and durations: 65 buckets, one per bit length, and no precomputed
+//! tables.
 //!
-//! openraft keeps sixteen histograms for statistics that only its feature `runtime-stats` shows, and takes them from the crate
-//! `base2histogram`. That crate computes the bounds of all sixteen precisions it knows at first use: 27 MB in each node, for
-//! numbers that nobody reads. This crate stands in for it (`[patch.crates-io]` in the workspace's `Cargo.toml`) with the same
-//! names and signatures, as far as openraft as we build it calls them, and nothing else. Written for this purpose, not
-//! derived from the original; the reasons and when it goes are in `docs/design/build-and-test.md`.
+//! openraft keeps sixteen histograms from the crate `base2histogram`, for statistics that only its `runtime-stats`
+//! feature exposes. On first use, that crate computes the bounds of all its sixteen precisions, which costs 27 MB in
+//! each node for unused numbers. This crate replaces it (`[patch.crates-io]` in the workspace's `Cargo.toml`) and
+//! provides only the names and signatures that our build of openraft calls. It is not derived from the original.
+//! `docs/design/build-and-test.md` has the reasons, and the condition for removing it.
 
 mod chart;
 
@@ -13,12 +14,12 @@ use std::marker::PhantomData;
 
 pub use chart::AsciiChart;
 
-/// How often which magnitudes were seen. A bucket holds the values of one bit length: 0, 1, 2–3, 4–7, 8–15 …
+/// Counts values by bit length: 0, 1, 2–3, 4–7, 8–15 and so on.
 ///
-/// `Slot` is what the original hangs to slices of time; here it is a name in the type only.
+/// In the original, `Slot` is the data attached to a time slice. Here it exists only for type compatibility.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<Slot = ()> {
-    /// Counts by bit length, only as long as the largest value seen needs: an unused histogram owns no memory.
+    /// Counts by bit length. It grows only as far as the largest value needs, so an unused histogram allocates nothing.
     counts: Vec<u64>,
     slot: PhantomData<Slot>,
 }
@@ -30,7 +31,6 @@ impl<Slot> Default for Histogram<Slot> {
 }
 
 impl<Slot> Histogram<Slot> {
-    /// An empty one.
     pub fn new() -> Self {
         Self {
             counts: Vec::new(),
@@ -43,7 +43,7 @@ impl<Slot> Histogram<Slot> {
         self.record_n(value, 1);
     }
 
-    /// Counts a value that was seen `times` times. At most 65 counters are ever kept; a full one stays at its largest number.
+    /// Counts a value `times` times. Counters saturate, and there are at most 65 of them.
     pub fn record_n(&mut self, value: u64, times: u64) {
         let bucket = bucket_of(value);
         if times == 0 {
@@ -57,15 +57,15 @@ impl<Slot> Histogram<Slot> {
         }
     }
 
-    /// How many values were counted.
+    /// Returns the number of values counted.
     pub fn total(&self) -> u64 {
         self.counts
             .iter()
             .fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// An upper bound, less than twice too large, of the value below which the share `rank` (0.0 to 1.0) of all values
-    /// lies; 0 when nothing was counted.
+    /// Returns an upper bound on the quantile `rank` (0.0 to 1.0), less than twice its true value, or 0 if the
+    /// histogram is empty.
     pub fn percentile(&self, rank: f64) -> u64 {
         let wanted = (self.total() as f64 * rank).ceil().max(1.0);
         let mut seen = 0_u64;
@@ -78,7 +78,7 @@ impl<Slot> Histogram<Slot> {
         0
     }
 
-    /// The percentiles that openraft prints.
+    /// Returns the percentiles that openraft prints.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
             samples: self.total(),
@@ -93,7 +93,7 @@ impl<Slot> Histogram<Slot> {
         }
     }
 
-    /// Largest value and count of each bucket that counted something, small values first.
+    /// Returns the largest value and the count of each non-empty bucket, in ascending order.
     pub(crate) fn filled(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.counts
             .iter()
@@ -103,12 +103,12 @@ impl<Slot> Histogram<Slot> {
     }
 }
 
-/// A value's bit length, 0 to 64.
+/// Returns a value's bit length, from 0 to 64.
 fn bucket_of(value: u64) -> usize {
     (u64::BITS - value.leading_zeros()) as usize
 }
 
-/// The largest value of that bit length.
+/// Returns the largest value of a bit length.
 fn largest_in(bucket: usize) -> u64 {
     u32::try_from(bucket)
         .ok()
@@ -116,26 +116,20 @@ fn largest_in(bucket: usize) -> u64 {
         .unwrap_or(0)
 }
 
-/// What [`Histogram::percentile_stats`] tells; each an upper bound in the unit of the values.
+/// The result of [`Histogram::percentile_stats`]. Each percentile is an upper bound, in the unit of the values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
-    /// How many values were counted.
+    /// The number of values counted.
     pub samples: u64,
-    /// One value of a thousand is not larger.
+    /// The 0.1th percentile.
     pub p0_1: u64,
-    /// One value of a hundred is not larger.
     pub p1: u64,
-    /// One value of twenty is not larger.
     pub p5: u64,
-    /// One value of ten is not larger.
     pub p10: u64,
-    /// Half of the values are not larger.
     pub p50: u64,
-    /// Nine values of ten are not larger.
     pub p90: u64,
-    /// 99 values of a hundred are not larger.
     pub p99: u64,
-    /// 999 values of a thousand are not larger.
+    /// The 99.9th percentile.
     pub p99_9: u64,
 }
 
@@ -166,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_one_says_zero_and_owns_nothing() {
+    fn empty_histogram_reports_zero_and_allocates_nothing() {
         let empty = Histogram::<()>::new();
         assert_eq!(
             (empty.total(), empty.percentile(0.5), empty.counts.capacity()),

@@ -1,4 +1,4 @@
-//! Deliveries: each entry once, however many sessions it is for.
+//! Encodes deliveries. A request carries each entry once, however many sessions it is for.
 
 use crate::{audience, bytes16, class, conversation, kind, to_audience, to_bytes, to_kind};
 use std::collections::{HashMap, HashSet};
@@ -8,7 +8,7 @@ use tim_core::delivery::Push;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, Seq, SessionId};
 use tim_proto::peer::v1 as peer;
 
-/// The traces of the messages that belong to one.
+/// The trace contexts of the messages that have one.
 pub type Traces = Vec<(MessageKey, peer::TraceContext)>;
 
 fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
@@ -46,7 +46,7 @@ fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
     })
 }
 
-/// Parts batches into calls whose entries have so many bytes; one that is larger goes alone.
+/// Splits batches into calls with at most `bytes_max` bytes of entry bodies. A larger entry gets a call of its own.
 pub fn in_calls(batches: Vec<(Vec<Push>, Traces)>, bytes_max: usize) -> Vec<Vec<(Vec<Push>, Traces)>> {
     let pushes = batches.iter().flat_map(|(pushes, _)| pushes);
     let entries = pushes.flat_map(|push| &push.entries);
@@ -67,14 +67,14 @@ pub fn in_calls(batches: Vec<(Vec<Push>, Traces)>, bytes_max: usize) -> Vec<Vec<
     parting.calls
 }
 
-/// Calls that are being filled.
+/// The state of splitting batches into calls.
 #[derive(Default)]
 struct Parting {
     bytes_max: usize,
     calls: Vec<Vec<(Vec<Push>, Traces)>>,
     call: Vec<(Vec<Push>, Traces)>,
     batch: Vec<Push>,
-    /// What is in the call: each entry is carried once.
+    /// The entries in the current call, each of which counts once.
     carried: HashSet<(ConversationId, Seq)>,
     bytes: usize,
 }
@@ -133,7 +133,7 @@ impl Parting {
     }
 }
 
-/// One call with several batches.
+/// Encodes several batches as one request.
 pub fn deliver_request(batches: Vec<(Vec<Push>, Traces)>) -> peer::DeliverRequest {
     let mut request = peer::DeliverRequest::default();
     let mut places: HashMap<(ConversationId, Seq), u32> = HashMap::new();
@@ -159,7 +159,7 @@ pub fn deliver_request(batches: Vec<(Vec<Push>, Traces)>) -> peer::DeliverReques
     request
 }
 
-/// What a peer delivers.
+/// Decodes a peer's delivery request.
 pub fn pushes(request: peer::DeliverRequest) -> Option<(Vec<Push>, Traces)> {
     let mut traces = Traces::new();
     let mut entries = Vec::with_capacity(request.entries.len());

@@ -1,24 +1,24 @@
-//! What is stored of a message: the addresses of both sides as the sender's session knew them, and the body.
+//! The stored form of a message: the addresses of both sides as the sender's session knew them, and the body.
 //!
-//! `[version 1] [length of the addresses, 2 bytes BE] [addresses: MessageStamp as thrift] [MessageBody]`. The number,
-//! the time and the id come from the entry; a delivery splices the two without decoding the body.
+//! `[version 1] [length of the addresses, 2 bytes BE] [addresses: MessageStamp as thrift] [MessageBody]`. The `mid`,
+//! timestamp and ID come from the entry. A delivery splices the two without decoding the body.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ContentHash, Mid};
 use tim_wire::{DecodeError, Encoding, MessageBody, MessageStamp, Tid, TimMessage, WireStruct};
 
-/// The form that this version writes; others are refused when read.
+/// The format version that this build writes. Other versions are rejected when read.
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 3;
 
 /// Why a stored body cannot be delivered: it was damaged or written by a newer version. It is skipped, not retried.
 #[derive(Debug, thiserror::Error)]
 pub enum EnvelopeError {
-    /// Not written by this version.
+    /// The version is unknown or the header is truncated.
     #[error("a stored body has an unknown form")]
     Form,
-    /// The addresses or the body are not what they should be.
+    /// The addresses or the body cannot be decoded.
     #[error("a stored body cannot be read")]
     Content(#[from] DecodeError),
 }
@@ -31,9 +31,9 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Of a message from a client: its sender is the session, whatever it says itself. The hash stands for what the
-    /// client wrote, so that its own retry is recognised from whichever device state it comes. `target` is the message
-    /// that is erased, edited or reacted to, whose number clients are told in place of the entry's own.
+    /// Encodes a client's message. The sender is `from`, whatever the message claims. The returned hash covers only the
+    /// client's content and the target, so that a retry is recognised whatever the state of its device. `target` is the
+    /// message that is erased, edited or reacted to; clients receive its `mid` instead of the entry's own.
     pub fn seal(
         message: TimMessage,
         from: &Tid,
@@ -51,7 +51,7 @@ impl Envelope {
         Self::sealed(message, &stamp, target.map_or(0, |target| target.0))
     }
 
-    /// Of what the system says, which names no sender; the room, if it is about one.
+    /// Encodes a system message. It has no sender, and names a room if it is about one.
     #[must_use]
     pub fn seal_system(message: TimMessage, to: Tid) -> (Bytes, ContentHash) {
         let stamp = MessageStamp {
@@ -69,7 +69,7 @@ impl Envelope {
         let addresses = stamp.encode_payload(Encoding::Thrift);
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + addresses.len() + body.as_bytes().len());
         bytes.put_u8(VERSION);
-        // Addresses hold ids of at most 64 bytes and what a frame's limit leaves; checked where the frame is taken.
+        // The addresses fit: IDs have at most 64 bytes, and the other fields are limited when the frame is accepted.
         bytes.put_u16(u16::try_from(addresses.len()).unwrap_or(u16::MAX));
         bytes.put_slice(&addresses);
         bytes.put_slice(body.as_bytes());
@@ -82,10 +82,10 @@ impl Envelope {
         Self::sealed(message, &self.stamp, 0).0
     }
 
-    /// Reads what was sealed.
+    /// Decodes a stored body.
     ///
     /// # Errors
-    /// When it was not sealed by this version, or is damaged.
+    /// If it has another format version or is damaged.
     pub fn open(bytes: &Bytes) -> Result<Self, EnvelopeError> {
         let header = bytes.first_chunk::<HEADER_BYTES>().ok_or(EnvelopeError::Form)?;
         let length = usize::from(u16::from_be_bytes([header[1], header[2]]));
@@ -99,7 +99,7 @@ impl Envelope {
         })
     }
 
-    /// The `mid` of the message that an entry takes back or burns; nothing for another entry.
+    /// Returns the `mid` of the message that an entry revokes or burns, or `None` for other entries.
     #[must_use]
     pub fn erased_by(entry: &Entry) -> Option<Mid> {
         if !matches!(
@@ -120,17 +120,17 @@ impl Envelope {
         Ok(self.body.message(self.stamp)?)
     }
 
-    /// Whether an entry is a private message within a room, for which its sender and receiver needed not be friends.
+    /// Returns whether an entry is a private message within a room, which needs no friendship.
     #[must_use]
     pub fn is_within_room(entry: &Entry) -> bool {
         let names_room = |envelope: Self| envelope.stamp.room_tid.is_some();
         entry.kind == EntryKind::Message && Self::open(&entry.body).is_ok_and(names_room)
     }
 
-    /// The payload of a live delivery or an echo.
+    /// Returns the payload of a live delivery or an echo.
     ///
     /// # Errors
-    /// When the body is damaged.
+    /// If the body is damaged.
     pub fn payload(self, entry: &Entry, to: &AccountId, encoding: Encoding) -> Result<Bytes, EnvelopeError> {
         let notice = entry.kind.notice_type();
         let (from_tid, to_tid) = addresses(entry, to, self.stamp.from_tid, self.stamp.to_tid);
@@ -152,12 +152,13 @@ impl Envelope {
         })
     }
 
-    /// As it stands in an offline batch or in history: the sender is only its account. Who is told by nobody is told by
-    /// itself in an offline batch: one client reads the sender of each entry before it shows any, and shows none until it has
-    /// the profiles of all; its own it has.
+    /// Returns the message as it appears in an offline batch or in history, with only the account as its sender.
+    ///
+    /// In an offline batch, an entry without a sender names its recipient instead. One client shows nothing until it
+    /// has the profile of every entry's sender, and it already has its own.
     ///
     /// # Errors
-    /// When the body is damaged.
+    /// If the body is damaged.
     pub fn listed(
         self,
         entry: &Entry,
@@ -183,10 +184,10 @@ impl Envelope {
         Ok((MessageBody::split(message).0, stamp))
     }
 
-    /// The payload of a message that is relayed and not stored.
+    /// Returns the payload of a message that is relayed without being stored.
     ///
     /// # Errors
-    /// When the body is damaged.
+    /// If the body is damaged.
     pub fn relayed(
         self,
         wire_id: i64,
@@ -202,8 +203,8 @@ impl Envelope {
     }
 }
 
-/// Sender and receiver as `to` is told. Whoever joins an open room is told by nobody, and of an application each of those
-/// who may let in is the receiver.
+/// Returns the sender and recipient that `to` sees. The notice of joining an open room has neither, and a join request
+/// names each leader as its recipient.
 fn addresses(
     entry: &Entry,
     to: &AccountId,
@@ -217,7 +218,7 @@ fn addresses(
     }
 }
 
-/// tim's number of an entry.
+/// Converts a `mid` to its wire type.
 fn mid(mid: Mid) -> i64 {
     i64::try_from(mid.0).unwrap_or(i64::MAX)
 }
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notice_says_which_and_a_listed_sender_is_only_an_account() {
+    fn notice_has_its_type_and_a_listed_sender_is_only_an_account() {
         let from = Tid {
             domain: Some("d".to_owned()),
             ..Tid::of("alice")
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revoke_tells_the_number_of_what_it_erases() {
+    fn revoke_carries_the_mid_of_its_target() {
         let revoke = |target| {
             let message = TimMessage::direct("bob", 2);
             Envelope::seal(
@@ -350,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_private_message_within_a_room_is_known_as_one() {
+    fn private_message_within_a_room_is_recognised() {
         let sealed = |room: Option<&str>| {
             let mut message = message();
             message.room_tid = room.map(Tid::of);
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_ours_is_refused() {
+    fn unknown_or_damaged_envelope_is_refused() {
         for bytes in [&b""[..], b"\x01", b"\x01\xff\xff", b"\x02\x00\x00"] {
             assert!(Envelope::open(&Bytes::copy_from_slice(bytes)).is_err());
         }

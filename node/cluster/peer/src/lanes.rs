@@ -1,4 +1,4 @@
-//! Lanes: submissions and their answers.
+//! Encodes the messages between lanes and homes: submissions and their responses.
 
 use crate::{
     audience, bytes16, class, conversation, kind, refusal, to_audience, to_bytes, to_kind, to_refusal,
@@ -323,7 +323,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
     })
 }
 
-/// What the lane fills in from its own submission: it does not travel twice.
+/// Returns placeholders for the fields that the lane fills in from its own submission, so that they are not sent back.
 fn unfilled() -> Option<Entry> {
     Some(Entry {
         seq: Seq(0),

@@ -1,7 +1,8 @@
-//! Between the machines' types and the messages of nodes among themselves. `None` is a malformed message.
+//! Conversions between the state machines' types and the protobuf messages that nodes exchange. A decoder returns
+//! `None` for a malformed message.
 //!
-//! A crate of its own, without the node behind it, so that what other nodes send can be fuzzed. Trace contexts pass
-//! through as they are: what they mean is known to telemetry alone.
+//! This is a separate crate so that the decoders can be fuzzed without building the node. Trace contexts pass through
+//! unchanged, because only telemetry interprets them.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -91,7 +92,7 @@ fn to_kind(kind: EntryKind) -> peer::EntryKind {
     }
 }
 
-/// A kind from a newer version becomes one that keeps its place and is shown to nobody, as it does in the store.
+/// Decodes an entry kind. As in the store, a kind from a newer version becomes a silent entry that keeps its `seq`.
 fn kind(code: i32) -> Option<EntryKind> {
     let kind = peer::EntryKind::try_from(code).unwrap_or(peer::EntryKind::Unannounced);
     Some(match kind {

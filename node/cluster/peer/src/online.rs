@@ -1,4 +1,4 @@
-//! Who is online on a node, in parts: lists of accounts with the addresses of their devices.
+//! Pages of the accounts that are online on a node, with the addresses of their devices.
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -6,30 +6,29 @@ use tim_core::id::AccountId;
 use tim_proto::peer::v1 as peer;
 use tim_wire::{Encoding, Tid, WireStruct};
 
-/// Addresses of devices in one list, in bytes. The last account may go beyond it, by less than five million: it has a thousand
-/// devices at most.
+/// The maximum bytes of device addresses in one page. The last account may exceed it by less than 5 MB, because it has
+/// at most 1,000 devices.
 const LISTED_BYTES_AT_ONCE: usize = 8 << 20;
 
 /// An account that has sessions on a node, with the address of each of its devices.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OnlineAccount {
-    /// Who it is.
     pub account: AccountId,
-    /// Where it can be reached, one address per session.
+    /// One address per session.
     pub devices: Vec<Arc<Tid>>,
 }
 
-/// A part of the accounts that have sessions on one node.
+/// A page of the accounts that have sessions on one node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OnlinePart {
-    /// By part of the node's table, then by id.
+    /// Sorted by the partition of the node's session table, and then by ID.
     pub accounts: Vec<OnlineAccount>,
-    /// Whether somebody may come after the last one.
+    /// Whether more accounts may follow.
     pub more: bool,
 }
 
 impl OnlinePart {
-    /// What was found with a limit.
+    /// Builds a page from the result of a query with this limit.
     #[must_use]
     pub fn new(accounts: Vec<OnlineAccount>, limit: usize) -> Self {
         Self {
@@ -39,7 +38,7 @@ impl OnlinePart {
     }
 }
 
-/// As many accounts as one call takes, and somebody where there is anybody.
+/// Encodes as many accounts as fit in one response, and at least one if there is any.
 #[must_use]
 pub fn list_reply(part: OnlinePart) -> peer::ListOnlineReply {
     let mut reply = peer::ListOnlineReply {
@@ -65,7 +64,7 @@ pub fn list_reply(part: OnlinePart) -> peer::ListOnlineReply {
     reply
 }
 
-/// What a peer lists.
+/// Decodes a peer's page.
 #[must_use]
 pub fn part(reply: peer::ListOnlineReply) -> Option<OnlinePart> {
     let accounts = reply.accounts.into_iter().map(|online| {
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_of_who_is_online_ends_where_a_call_is_full() {
+    fn online_list_ends_at_the_response_size_limit() {
         let device = Arc::new(Tid {
             extend: Some([("k".to_owned(), "v".repeat(1 << 20))].into()),
             ..Tid::of("somebody")

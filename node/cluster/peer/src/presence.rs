@@ -1,4 +1,4 @@
-//! Presence: registrations, look-ups, what owners tell each other.
+//! Encodes presence messages: registrations, lookups, and replication between owners.
 
 use crate::{class, data_center};
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ShardId, ViewHash};
@@ -50,7 +50,7 @@ fn to_entries(registrations: &[Registration]) -> Vec<peer::SessionEntry> {
         .collect()
 }
 
-/// Registrations of a message.
+/// Decodes registrations.
 pub fn registrations(entries: Vec<peer::SessionEntry>) -> Option<Vec<Registration>> {
     entries
         .iter()
@@ -97,17 +97,17 @@ fn departures(messages: &[peer::Departure]) -> Option<Vec<Departure>> {
         .collect()
 }
 
-/// Sessions by their numbers.
+/// Decodes session IDs.
 pub fn sessions(numbers: Vec<u64>) -> Vec<SessionId> {
     numbers.into_iter().map(SessionId).collect()
 }
 
-/// Accounts of a message.
+/// Decodes account IDs.
 pub fn accounts(names: &[String]) -> Option<Vec<AccountId>> {
     names.iter().map(|name| AccountId::new(name).ok()).collect()
 }
 
-/// Shards of a message.
+/// Decodes shard IDs.
 pub fn shards(numbers: &[u32]) -> Option<Vec<ShardId>> {
     numbers
         .iter()
@@ -120,21 +120,18 @@ pub fn shards(numbers: &[u32]) -> Option<Vec<ShardId>> {
         .collect()
 }
 
-/// A request to register.
 pub fn register_request(registrations: &[Registration]) -> peer::RegisterRequest {
     peer::RegisterRequest {
         entries: to_entries(registrations),
     }
 }
 
-/// A request to forget.
 pub fn unregister_request(registrations: &[Registration]) -> peer::UnregisterRequest {
     peer::UnregisterRequest {
         entries: to_entries(registrations),
     }
 }
 
-/// A heartbeat.
 pub fn heartbeat_request(view: ViewHash, whole: bool, sessions: &[SessionId]) -> peer::HeartbeatRequest {
     peer::HeartbeatRequest {
         view_hash: view.0,
@@ -143,7 +140,6 @@ pub fn heartbeat_request(view: ViewHash, whole: bool, sessions: &[SessionId]) ->
     }
 }
 
-/// A question for sessions of accounts.
 pub fn lookup_request(view: ViewHash, accounts: &[AccountId]) -> peer::LookupRequest {
     peer::LookupRequest {
         view_hash: view.0,
@@ -154,7 +150,7 @@ pub fn lookup_request(view: ViewHash, accounts: &[AccountId]) -> peer::LookupReq
     }
 }
 
-/// The answers to a look-up. Whose the sessions are the asker knows.
+/// Encodes the results of a lookup. The accounts are omitted, because the requester knows them.
 pub fn lookup_reply(lookups: Vec<Lookup>) -> peer::LookupReply {
     let result = |lookup: Lookup| {
         let (kind, sessions) = match lookup {
@@ -172,7 +168,7 @@ pub fn lookup_reply(lookups: Vec<Lookup>) -> peer::LookupReply {
     }
 }
 
-/// The answers to a look-up; what is malformed is not certain.
+/// Decodes the results of a lookup. A malformed result counts as unknown.
 pub fn lookups(reply: peer::LookupReply) -> Vec<Lookup> {
     let lookup = |result: peer::LookupResult| {
         let sessions: Option<Vec<SessionEntry>> = result.sessions.iter().map(entry).collect();
@@ -187,7 +183,7 @@ pub fn lookups(reply: peer::LookupReply) -> Vec<Lookup> {
     reply.results.into_iter().map(lookup).collect()
 }
 
-/// What the other replica is told.
+/// Encodes writes for the other owner.
 pub fn replicate_request(changes: &Replication) -> peer::ReplicateRequest {
     peer::ReplicateRequest {
         upserts: to_entries(&changes.upserts),
@@ -198,7 +194,7 @@ pub fn replicate_request(changes: &Replication) -> peer::ReplicateRequest {
     }
 }
 
-/// What the other replica tells.
+/// Decodes the other owner's writes.
 pub fn replication(request: peer::ReplicateRequest) -> Option<Replication> {
     Some(Replication {
         upserts: registrations(request.upserts)?,
@@ -209,14 +205,13 @@ pub fn replication(request: peer::ReplicateRequest) -> Option<Replication> {
     })
 }
 
-/// A request for whole shards.
 pub fn ask_snapshot_request(shards: &[ShardId]) -> peer::AskSnapshotRequest {
     peer::AskSnapshotRequest {
         shards: shards.iter().map(|shard| u32::from(shard.0)).collect(),
     }
 }
 
-/// Whole shards.
+/// Encodes snapshots of shards.
 pub fn put_snapshot_request(snapshots: &[Snapshot]) -> peer::PutSnapshotRequest {
     let snapshot = |snapshot: &Snapshot| peer::ShardSnapshot {
         shard: u32::from(snapshot.shard.0),
@@ -238,7 +233,7 @@ pub fn put_snapshot_request(snapshots: &[Snapshot]) -> peer::PutSnapshotRequest 
     }
 }
 
-/// Whole shards of a message.
+/// Decodes snapshots of shards.
 pub fn snapshots(request: peer::PutSnapshotRequest) -> Option<Vec<Snapshot>> {
     let snapshot = |snapshot: peer::ShardSnapshot| {
         let entries = registrations(snapshot.entries)?;

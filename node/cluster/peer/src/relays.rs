@@ -1,4 +1,4 @@
-//! What is not stored: from a node to those of the sessions it is for.
+//! Encodes transient content, which is relayed to the nodes of its recipients without being stored.
 
 use crate::envelope::{Envelope, EnvelopeError};
 use bytes::Bytes;
@@ -9,19 +9,19 @@ use tim_wire::extension::{self, TimEvent, TimResponse};
 use tim_wire::frame::{BigData, server_frame};
 use tim_wire::{Command, Encoding, TimPresence, WireStruct};
 
-/// What goes to online sessions only.
+/// Content that goes only to online sessions.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Relayed {
     /// A message that is not stored (odType 5).
     Message {
-        /// Client's id, or a random one.
+        /// The client's ID, or a random one.
         wire_id: i64,
         /// Wall clock of the sender's node.
         timestamp_ns: i64,
-        /// Addresses and body as [`Envelope`] has them.
+        /// The addresses and the body, as an encoded [`Envelope`].
         body: Bytes,
     },
-    /// Presence, as the thrift form of the struct.
+    /// A presence in its thrift form.
     Presence(Bytes),
     /// Unstructured data; its node is the sender.
     BigData(BigData),
@@ -30,7 +30,7 @@ pub enum Relayed {
 }
 
 impl Relayed {
-    /// Bytes of content, which queues are bounded by.
+    /// Returns the size that counts against queue limits.
     #[must_use]
     pub fn content_bytes(&self) -> usize {
         match self {
@@ -40,10 +40,10 @@ impl Relayed {
         }
     }
 
-    /// The frame that a client gets.
+    /// Returns the frame that a client receives.
     ///
     /// # Errors
-    /// When the sender's node has sent what is none of these.
+    /// If the content from the sender's node cannot be decoded.
     pub fn frame(&self, encoding: Encoding) -> Result<Bytes, EnvelopeError> {
         let (command, payload) = match self {
             Self::BigData(big_data) => return Ok(big_data.server_frame()),
@@ -72,10 +72,10 @@ impl Relayed {
     }
 }
 
-/// Up to so many sessions are each told on their own, as every version understands it; more share one copy.
+/// Up to this many sessions each get their own copy, which every version understands. More share one copy.
 const TOLD_ALONE_MAX: usize = 16;
 
-/// What is not stored, and for which sessions.
+/// Encodes transient content with its recipient sessions.
 #[must_use]
 pub fn relay_request(relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) -> peer::RelayRequest {
     let mut entries = Vec::with_capacity(relayed.len());
@@ -129,7 +129,7 @@ pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
     }
 }
 
-/// What a peer relays; nothing for what is malformed.
+/// Decodes relayed content. Returns `None` if it is malformed.
 #[must_use]
 pub fn relayed(entry: peer::RelayEntry) -> Option<Relayed> {
     if let Some(event) = entry.event {

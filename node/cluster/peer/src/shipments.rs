@@ -92,7 +92,6 @@ pub fn decode_name(name: Option<&proto::ConversationName>) -> Option<Conversatio
 /// A shipment or a comparison.
 #[derive(Debug, Clone)]
 pub struct Claim {
-    /// The conversation.
     pub conversation: Conversation,
     /// The heads of the peer's log.
     pub heads: Vec<EventRef>,
@@ -100,7 +99,7 @@ pub struct Claim {
     pub transfers: Vec<Bytes>,
     /// Unverified host records.
     pub records: Vec<Bytes>,
-    /// Members of the room that the receiver is said to host.
+    /// Members of the room that, according to the peer, the receiver hosts.
     pub invitees: Vec<Address>,
 }
 

@@ -1,4 +1,4 @@
-//! Live streams: operations, pushes, announcements, rooms.
+//! Encodes the messages of live streams: operations, pushes, announcements and room state.
 
 use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use tim_core::stream::{Form, Frame, Message, Operation, Outcome, RoomState, Verdict};
@@ -27,7 +27,7 @@ fn to_ask(request: u64, room: VirtualRoomId, operation: Operation) -> Option<pee
         Operation::Grant { by, to } => (OperationKind::Grant, Some(by), Some(to), false),
         Operation::Withdraw { by, from } => (OperationKind::Withdraw, Some(by), Some(from), false),
         Operation::Subscribe(form) => (OperationKind::Subscribe, None, None, form == Form::Binary),
-        // Known to the session's node alone.
+        // The session's node handles this locally.
         Operation::Unsubscribe => return None,
     };
     Some(peer::StreamAsk {
@@ -162,7 +162,7 @@ fn state(state: &peer::VirtualRoomState) -> Option<RoomState> {
     })
 }
 
-/// What a node says; nothing for what stays at the session's node.
+/// Encodes a message. Returns `None` for one that never leaves the session's node.
 pub fn item(message: Message) -> Option<peer::StreamItem> {
     let item = match message {
         Message::Ask {
@@ -223,7 +223,7 @@ pub fn item(message: Message) -> Option<peer::StreamItem> {
     Some(peer::StreamItem { item: Some(item) })
 }
 
-/// What a peer says; nothing for what is malformed.
+/// Decodes a peer's message. Returns `None` if it is malformed.
 pub fn message(item: peer::StreamItem) -> Option<Message> {
     match item.item? {
         Item::Ask(message) => ask(&message),
@@ -352,14 +352,14 @@ mod tests {
     }
 
     #[test]
-    fn everything_arrives_as_it_was() {
+    fn stream_messages_round_trip() {
         for sent in [operations(), frames(), rooms()].concat() {
             assert_eq!(message(item(sent.clone()).unwrap()), Some(sent));
         }
     }
 
     #[test]
-    fn what_is_malformed_is_nothing() {
+    fn malformed_stream_item_is_rejected() {
         assert_eq!(message(peer::StreamItem { item: None }), None);
         let push = peer::StreamPush {
             room: "room".to_owned(),

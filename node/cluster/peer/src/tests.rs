@@ -1,4 +1,4 @@
-//! What is sent arrives as it was.
+//! Round trips through the encodings.
 
 use super::*;
 use crate::deliveries::{deliver_request, in_calls, pushes};
@@ -57,7 +57,7 @@ fn sample(client_id: Option<i64>) -> Submission {
 }
 
 #[test]
-fn submissions() {
+fn submissions_round_trip() {
     for client_id in [None, Some(0), Some(-5)] {
         let submission = sample(client_id);
         let stamp = LaneStamp {
@@ -73,7 +73,7 @@ fn submissions() {
 }
 
 #[test]
-fn every_operation_arrives() {
+fn every_operation_round_trips() {
     use RoomOperation::*;
     let in_rooms = [
         Message,
@@ -141,14 +141,14 @@ fn every_operation_arrives() {
 }
 
 #[test]
-fn every_entry_kind_arrives() {
+fn every_entry_kind_round_trips() {
     for sent in (0..100).filter_map(EntryKind::from_code) {
         assert_eq!(kind(to_kind(sent).into()), Some(sent));
     }
 }
 
 #[test]
-fn answers() {
+fn home_responses_round_trip() {
     let known = KnownEntry {
         key: MessageKey([1; 16]),
         sender: account("alice"),
@@ -262,7 +262,7 @@ fn delivery_of_an_unknown_kind_keeps_its_place_and_is_not_shown() {
 }
 
 #[test]
-fn deliveries_are_parted_into_calls_of_a_size_that_arrives() {
+fn deliveries_are_split_into_calls_within_the_size_limit() {
     let sized = |seq, bytes| {
         let entry = (*entry(seq)).clone();
         Arc::new(Entry {
@@ -301,12 +301,12 @@ fn deliveries_are_parted_into_calls_of_a_size_that_arrives() {
     assert_eq!(
         told,
         [vec![(1, 2), (1, 3)], vec![(1, 4), (2, 4)], vec![(3, 2)]],
-        "whoever gets the same gets it with the same call"
+        "sessions that share an entry are in one call"
     );
 }
 
 #[test]
-fn presence() {
+fn presence_messages_round_trip() {
     let registration = Registration {
         account: account("alice"),
         entry: SessionEntry {
@@ -355,7 +355,7 @@ fn presence() {
 }
 
 #[test]
-fn tags_of_passwords() {
+fn password_tags_round_trip() {
     let sent = [[1; 32], [2; 32]];
     assert_eq!(tags(&remember_request(sent)), Some(sent.to_vec()));
     assert_eq!(tag(&is_remembered_request(&sent[0])), Some(sent[0]));

@@ -1,10 +1,10 @@
-//! How the group writes things down: JSON, by field name, so that versions N and N-1 read each other.
+//! The group's encoding: JSON with field names, so that adjacent versions can read each other's data.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
 
-/// Version of what goes between members.
+/// The version of the messages between members.
 pub(super) const VERSION: u32 = 1;
 
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {

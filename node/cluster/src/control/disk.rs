@@ -1,6 +1,7 @@
-//! The file: one writer, which commits together what waits together.
+//! The group's state file. One writer thread commits queued changes in batches.
 //!
-//! Reads happen once, at the start; afterwards everything is in memory too ([`super::log`]), for the log is short.
+//! The file is read only at startup. After that everything is also in memory ([`super::log`]), because the log is
+//! short.
 
 use super::codec::{decode, encode};
 use super::error::ControlError;
@@ -23,16 +24,16 @@ const PURGED: &str = "purged";
 const SNAPSHOT_META: &str = "snapshot_meta";
 const SNAPSHOT_DATA: &str = "snapshot_data";
 
-/// Writes that may wait; more make the writer's callers wait.
+/// The capacity of the write queue. Callers wait while it is full.
 const QUEUE_MAX: usize = 1_024;
-/// Writes in one transaction.
+/// The maximum number of changes in one transaction.
 const BATCH_MAX: usize = 256;
-/// Pages kept in memory; the file is small and hardly read.
+/// The size of the page cache. The file is small and rarely read.
 const CACHE_BYTES: usize = 1 << 20;
-/// Name of the file in the node's data folder.
+/// The name of the file in the node's data directory.
 pub(super) const FILE_NAME: &str = "control.redb";
 
-/// What the file holds at the start.
+/// The contents of the file at startup.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
     pub(super) raft_id: u64,
@@ -48,9 +49,9 @@ pub(super) struct Stored {
 #[derive(Debug)]
 pub(super) enum Change {
     Append(Vec<(u64, Vec<u8>)>),
-    /// Entries from this index on.
+    /// Deletes the entries from this index on.
     Truncate(u64),
-    /// Entries up to this index, and the id of the last of them.
+    /// Deletes the entries up to this index, and stores the encoded log ID of the last one.
     Purge(u64, Vec<u8>),
     Vote(Vec<u8>),
     Committed(Option<Vec<u8>>),
@@ -59,7 +60,7 @@ pub(super) enum Change {
         data: Vec<u8>,
     },
     Group(u64),
-    /// Everything, and a new raft id.
+    /// Deletes everything, and stores a new Raft ID.
     Wipe(u64),
     /// Several changes in one transaction.
     All(Vec<Change>),
@@ -85,7 +86,7 @@ impl Change {
     }
 }
 
-/// Who is told when it is durable.
+/// The callback to notify when a change is durable.
 pub(super) enum Done {
     Flushed(IOFlushed<TypeConfig>),
     Told(oneshot::Sender<io::Result<()>>),
@@ -102,14 +103,14 @@ impl Done {
     }
 }
 
-/// The way to the writer. It ends, and the file is closed, when all clones are gone.
+/// A handle to the writer thread. The thread ends and closes the file when all clones are dropped.
 #[derive(Clone)]
 pub(super) struct Disk {
     queue: mpsc::Sender<(Change, Done)>,
 }
 
 impl Disk {
-    /// Opens or makes the file and starts its writer.
+    /// Opens or creates the file, and starts its writer.
     pub(super) fn open(directory: &Path) -> Result<(Self, Stored), ControlError> {
         let path = directory.join(FILE_NAME);
         let failed = |error: &dyn std::fmt::Display| file_error(&path, error);
@@ -131,12 +132,12 @@ impl Disk {
         Ok((Self { queue }, stored))
     }
 
-    /// Queues a change; whoever is named is told when it is durable. Changes become durable in the order queued.
+    /// Queues a change, and notifies `done` when it is durable. Changes become durable in queue order.
     pub(super) async fn queue(&self, change: Change, done: Done) -> io::Result<()> {
         self.queue.send((change, done)).await.map_err(|_| closed())
     }
 
-    /// Makes a change and waits until it is durable.
+    /// Queues a change and waits until it is durable.
     pub(super) async fn make(&self, change: Change) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.queue(change, Done::Told(sender)).await?;
@@ -175,7 +176,7 @@ fn run(database: &Database, mut queue: mpsc::Receiver<(Change, Done)>) {
             tracing::error!(code, %error, "{code}: the control group's log cannot be written");
         }
         for done in waiting {
-            // An io::Error cannot be cloned; its text is what there is to tell.
+            // An `io::Error` cannot be cloned, so each waiter gets its text.
             done.tell(
                 result
                     .as_ref()

@@ -1,58 +1,53 @@
-//! What can go wrong with the group.
+//! The errors of the control group.
 
 use super::founder::FounderError;
 use super::quorum::Quorum;
 use tim_catalogue::{Cause, node};
 use tim_core::control::Refused;
 
-/// The group cannot be opened or has stopped on this node. Nothing was changed; the file or the disk must be put right,
-/// then the node is started anew.
+/// The group cannot be opened, or has stopped on this node. Nothing was changed. Fix the file or the disk, and then
+/// restart the node.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
     /// The file on the node's volume cannot be used.
     #[error("control group's file {path}: {reason}")]
-    File {
-        /// The file.
-        path: String,
-        /// Why.
-        reason: String,
-    },
-    /// Its engine refuses to start or has stopped.
+    File { path: String, reason: String },
+    /// The Raft engine failed to start or has stopped.
     #[error("control group's engine: {0}")]
     Engine(String),
 }
 
 impl ControlError {
-    /// The catalogue's entry.
+    /// Returns the entry in the error catalogue.
     pub fn cause(&self) -> &'static Cause {
         &node::CONTROL_LOG
     }
 }
 
-/// A command was not carried out.
+/// Why a proposal failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// The state machine refused it; nothing changed, and it will be refused again.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// No leader answered in time. It may have been carried out or not: propose it again, commands are idempotent.
+    /// No leader responded in time. The command may or may not have been applied; it is idempotent, so retry it.
     #[error("no response from a control group leader: {reason}")]
     NoLeader {
-        /// What was last observed.
+        /// The last error observed.
         reason: String,
     },
 }
 
-/// A node was not taken out of the group. Nothing changed, or the change is under way: ask again.
+/// Why a node was not removed from the group. Either nothing changed, or the change is in progress. Retry it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RemoveError {
     /// It is the last voter, and no other node is ready to become one.
     #[error("{0}")]
     Refused(String),
-    /// No leader answered in time.
+    /// No leader responded in time.
     #[error("no response from a control group leader: {reason}")]
     NoLeader {
-        /// What was last observed.
+        /// The last error observed.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! A node's part in the group.
+//! A node's handle to the control group.
 
 use super::contact::Contact;
 use super::disk::{Change, Disk, Stored, new_raft_id};
@@ -31,33 +31,33 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How long a command, or a change of the membership, may take altogether.
+/// The total timeout of a command or a membership change.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Wait before another attempt when there is no leader, or it said so.
+/// The delay before a retry when there is no leader, or the target was not the leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long handing over leadership may take.
+/// The timeout of a leadership transfer.
 pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take to receive and store a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Times and sizes of the group.
+/// The group's intervals and limits.
 #[derive(Debug, Clone)]
 pub struct ControlSettings {
-    /// The leader says this often that it is there.
+    /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Without word from a leader another one is looked for after this time at the earliest,
+    /// The lower bound of the election timeout.
     pub election_min: Duration,
-    /// and at the latest.
+    /// The upper bound of the election timeout.
     pub election_max: Duration,
     /// A leader that no quorum has acknowledged for this long is no longer reported as the leader.
     pub quorum_timeout: Duration,
-    /// Entries after which the log is replaced by a snapshot.
+    /// The number of log entries between snapshots.
     pub snapshot_every: u64,
-    /// How often a node looks whether something is to be done about the membership.
+    /// The interval at which a node checks whether the group's membership needs a change.
     pub step: Duration,
-    /// How long no node may have any state before the group is founded anew from the fences.
+    /// If no node has had any state for this long, the group is recreated from the fences.
     pub lost_after: Duration,
-    /// A member without a leader for this long asks whether it is still one.
+    /// A member without a leader for this long checks whether it is still a member.
     pub leaderless_max: Duration,
 }
 
@@ -76,7 +76,7 @@ impl Default for ControlSettings {
     }
 }
 
-/// A node's part in the group. Clones are the same.
+/// A node's handle to the control group. Clones share it.
 #[derive(Clone)]
 pub struct ControlGroup {
     pub(super) shared: Arc<Shared>,
@@ -88,7 +88,7 @@ pub(super) struct Shared {
     pub(super) members: watch::Receiver<Arc<Members>>,
     pub(super) settings: ControlSettings,
     pub(super) disk: Disk,
-    /// Changes of the membership, of which the engine takes one at a time.
+    /// Serialises membership changes, because the engine accepts one at a time.
     pub(super) changes: tokio::sync::Mutex<()>,
     /// Held while this node's Raft id or group changes.
     pub(super) identity_changes: tokio::sync::Mutex<()>,
@@ -110,8 +110,8 @@ struct Running {
 }
 
 impl ControlGroup {
-    /// Opens the node's state in its data folder and starts the engine. It founds and joins nothing until [`run`](Self::run);
-    /// until its [`service`](Self::service) is served no other member reaches it.
+    /// Opens the node's state in its data directory and starts the engine. It neither founds nor joins a group until
+    /// [`run`](Self::run), and other members cannot reach it until its [`service`](Self::service) is served.
     ///
     /// # Errors
     /// The file cannot be used (`TIM-N116`).
@@ -152,7 +152,7 @@ impl ControlGroup {
         Ok(group)
     }
 
-    /// What other members call.
+    /// Returns the gRPC service that other members call.
     pub fn service(&self) -> RaftServer<impl tim_proto::peer::v1::raft_server::Raft + use<>> {
         RaftServer::new(RaftService {
             shared: self.shared.clone(),
@@ -161,8 +161,8 @@ impl ControlGroup {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Takes part from now on: founds the group if that is this node's to do, else joins it, and, while it leads, looks
-    /// after map and voters.
+    /// Starts the background tasks, which found or join the group and, while this node leads, maintain the map and the
+    /// voters.
     pub fn run(&self, founder: Arc<dyn Founder>) {
         let cancelled = self.shared.cancelled.clone();
         let founder = self.shared.founder.get_or_init(|| founder);
@@ -187,20 +187,20 @@ impl ControlGroup {
             .map_err(|error| ControlError::Engine(error.to_string()))?
     }
 
-    /// Map, repartitions and settings as last seen, and every change.
+    /// Returns a watch on the last known map, repartitions and settings.
     pub fn view(&self) -> watch::Receiver<Arc<ControlView>> {
         self.shared.view.subscribe()
     }
 
-    /// How the group stands, and every change.
+    /// Returns a watch on the group's status.
     pub fn status(&self) -> watch::Receiver<Arc<ControlStatus>> {
         self.shared.status.subscribe()
     }
 
-    /// Proposes a command, at the leader wherever it is.
+    /// Proposes a command, forwarding it to the leader if necessary.
     ///
     /// # Errors
-    /// The state machine refused it, or no leader answered within ten seconds.
+    /// The state machine refused it, or no leader responded within ten seconds.
     pub async fn propose(&self, command: Command) -> Result<(), ProposeError> {
         let bytes = super::codec::encode(&command);
         let bytes = bytes.map_err(|error| ProposeError::NoLeader {
@@ -220,10 +220,10 @@ impl ControlGroup {
         }
     }
 
-    /// Takes a node out of the group, whichever of its volumes has ever been in it. Repeatable.
+    /// Removes a node from the group, under every Raft ID that it has had. This is idempotent.
     ///
     /// # Errors
-    /// It is the last voter, or no leader answered within ten seconds; ask again.
+    /// It is the last voter, or no leader responded within ten seconds. Retry the call.
     pub async fn remove(&self, node: &NodeName) -> Result<(), RemoveError> {
         let answer = self.shared.at_leader(
             || leader::remove(&self.shared, node).boxed(),
@@ -236,26 +236,27 @@ impl ControlGroup {
         }
     }
 
-    /// Leaves the group for good: hands over, is taken out, and does not ask for a place again until [`stay`](Self::stay).
+    /// Hands over the leadership and removes this node from the group. It does not rejoin until [`stay`](Self::stay).
     ///
     /// # Errors
-    /// As [`remove`](Self::remove); ask again.
+    /// As for [`remove`](Self::remove).
     pub async fn leave(&self) -> Result<(), RemoveError> {
         self.shared.leaving.store(true, Ordering::Relaxed);
         self.remove(&self.shared.node).await
     }
 
-    /// Takes part again after [`leave`](Self::leave).
+    /// Lets this node rejoin after [`leave`](Self::leave).
     pub fn stay(&self) {
         self.shared.leaving.store(false, Ordering::Relaxed);
     }
 
-    /// Hands leadership to another voter, if this node leads and there is one that serves. Before a node stops or drains.
+    /// Transfers the leadership to another serving voter, if this node leads and there is one. Call it before a node
+    /// stops or drains.
     pub async fn hand_over(&self) {
         leader::hand_over(&self.shared, TRANSFER_TIMEOUT, Heirs::Serving).await;
     }
 
-    /// Hands over and ends.
+    /// Hands over the leadership and stops the engine.
     pub async fn stop(&self) {
         self.hand_over().await;
         self.shared.cancelled.cancel();
@@ -274,7 +275,7 @@ impl Shared {
         self.leaving.load(Ordering::Relaxed)
     }
 
-    /// The group this node belongs to; 0 for none.
+    /// Returns the ID of this node's group, or 0 for none.
     pub(super) fn group(&self) -> u64 {
         self.running.read().group
     }
@@ -314,7 +315,7 @@ impl Shared {
         self.view.borrow().clone()
     }
 
-    /// Takes over what a peer knows, if it is more.
+    /// Adopts a peer's view if it is newer.
     pub(super) fn offer_view(&self, offered: ControlView) {
         self.view.send_if_modified(|present| {
             let newer = offered.is_newer_than(present);
@@ -325,7 +326,7 @@ impl Shared {
         });
     }
 
-    /// Forgets everything but what the node works with, and becomes a member without state, under a new raft id.
+    /// Discards this node's Raft state and restarts the engine under a new Raft ID. The last known view is kept.
     pub(super) async fn begin_anew(&self) -> Result<(), ControlError> {
         let stored = Stored {
             raft_id: new_raft_id(),
@@ -381,7 +382,7 @@ impl Shared {
         let measured = ControlMetrics::default();
         tokio::spawn(async move {
             loop {
-                // One receiver per engine: a fresh one would call the present state news, again and again.
+                // Keep one receiver per engine: a fresh one would report the current state as a change every time.
                 let mut metrics = self.raft().metrics();
                 loop {
                     self.refresh_status();
@@ -394,7 +395,7 @@ impl Shared {
                         () = tokio::time::sleep(self.settings.step) => Ok(()),
                     };
                     if changed.is_err() {
-                        // The engine has ended: for good, or to be replaced by one without state.
+                        // The engine has stopped, either permanently or to be replaced.
                         tokio::time::sleep(self.settings.step).await;
                         break;
                     }
@@ -406,7 +407,7 @@ impl Shared {
     fn say_status(&self, measured: &ControlMetrics) {
         let status = self.status();
         measured.record(status.is_leader, status.term.0);
-        // One that was told to end has not failed.
+        // An engine that was stopped on purpose has not failed.
         let is_restarting = || self.identity_changes.try_lock().is_err();
         if status.failed.is_some() && !self.cancelled.is_cancelled() && !is_restarting() {
             let code = tim_catalogue::node::CONTROL_LOG.code;
@@ -418,10 +419,10 @@ impl Shared {
         }
     }
 
-    /// Asks the leader, wherever it is, until it answers or the time is over.
+    /// Runs a request at the leader, retrying until it responds or the timeout passes.
     async fn at_leader<'a, T>(
         &self,
-        // Boxed: calls of either kind are made from tasks, and rustc cannot prove that of async closures.
+        // Boxed, because both kinds of call are made from tasks, and rustc cannot prove that async closures are `Send`.
         here: impl Fn() -> BoxFuture<'a, Answer<T>>,
         there: impl Fn(crate::links::Link) -> BoxFuture<'a, Answer<T>>,
     ) -> Result<T, String> {
@@ -456,7 +457,7 @@ impl Shared {
         }
     }
 
-    /// Where somebody else knows the leader, while this node does not: it is no member yet.
+    /// Queries the peers for the leader. A node that is not a member yet does not know it.
     async fn ask_anybody<T>(&self) -> Answer<T> {
         for link in self.peers().await {
             if let Some(leader) = leader::leader_known_to(&link).await {
@@ -466,7 +467,7 @@ impl Shared {
         Answer::NotLeader(None)
     }
 
-    /// Links to all other live nodes that can be had.
+    /// Returns links to all other live nodes that are reachable.
     pub(super) async fn peers(&self) -> Vec<crate::links::Link> {
         let names: Vec<NodeName> = {
             let members = self.members.borrow();

@@ -1,4 +1,4 @@
-//! What only the leader does, here or asked for over a link.
+//! The leader's operations, run locally or requested over a link.
 
 use super::codec::{VERSION, decode};
 use super::group::{Shared, TRANSFER_TIMEOUT};
@@ -15,20 +15,20 @@ use tim_core::id::NodeName;
 use tim_proto::peer::v1 as proto;
 use tim_proto::peer::v1::{membership_reply, propose_reply};
 
-/// What the leader, or who was held for it, says.
+/// The response of the leader, or of a node that was assumed to be the leader.
 #[derive(Debug)]
 pub(super) enum Answer<T> {
-    /// Done, or settled for good.
+    /// A final result.
     Done(T),
-    /// Not the leader; where that may be.
+    /// The node is not the leader. It may name the node that is.
     NotLeader(Option<NodeName>),
-    /// No usable answer: it may have been done.
+    /// No usable response. The request may have been applied.
     Unknown(String),
 }
 
 const LAST_VOTER: &str =
     "it is the last voter of the control group, and no other node is ready to become one";
-/// Entries a learner may lack and still be up to date.
+/// The number of entries that a learner may lag and still count as up to date.
 const LAG_MAX: u64 = 16;
 
 pub(super) async fn propose(raft: &Raft, command: Command) -> Answer<Response> {
@@ -63,7 +63,7 @@ pub(super) async fn propose_at(link: &Link, command: Vec<u8>) -> Answer<Response
     }
 }
 
-/// Adds a learner; the same node's former volumes leave the group. Gives the group.
+/// Adds a learner, and removes the same node's earlier Raft IDs. Returns the group's ID.
 pub(super) async fn add_learner(shared: &Shared, raft_id: u64, name: &NodeName) -> Answer<u64> {
     let raft = shared.raft();
     let membership = membership(&raft);
@@ -79,7 +79,8 @@ pub(super) async fn add_learner(shared: &Shared, raft_id: u64, name: &NodeName) 
         .filter(|(_, node, _)| node.name == name.as_str())
         .collect();
     for (id, _, is_voter) in former {
-        // The last voter cannot leave; but then it is the one that is asked, and has not lost its volume.
+        // The last voter cannot be removed. But it would be the leader that handles this request, so it has not lost
+        // its volume.
         if let Answer::NotLeader(leader) = drop_member(&raft, id, is_voter).await {
             return Answer::NotLeader(leader);
         }
@@ -93,7 +94,8 @@ pub(super) async fn add_learner(shared: &Shared, raft_id: u64, name: &NodeName) 
     }
 }
 
-/// Asks the leader there for a place, for a node with state of `group` (0: without state). Gives the group.
+/// Requests that the leader at `link` adds this node as a learner. `group` is the group whose state the node has, or 0.
+/// Returns the leader's group ID.
 pub(super) async fn add_learner_at(link: &Link, raft_id: u64, name: &NodeName, group: u64) -> Answer<u64> {
     let request = proto::AddLearnerRequest {
         node: Some(proto::RaftNode {
@@ -116,7 +118,7 @@ pub(super) async fn add_learner_at(link: &Link, raft_id: u64, name: &NodeName, g
     }
 }
 
-/// Takes a node out; `Err` says what is in the way.
+/// Removes a node. The inner `Err` is the reason for a refusal.
 pub(super) async fn remove(shared: &Shared, name: &NodeName) -> Answer<Result<(), String>> {
     let raft = shared.raft();
     let own = *raft.node_id();
@@ -135,7 +137,7 @@ pub(super) async fn remove(shared: &Shared, name: &NodeName) -> Answer<Result<()
             }
         }
         if id == own {
-            // Whoever leads next takes this node out.
+            // The next leader removes this node.
             hand_over(shared, TRANSFER_TIMEOUT, Heirs::Living).await;
             return Answer::NotLeader(shared.status().leader.as_ref().map(|(_, node)| node.clone()));
         }
@@ -145,7 +147,7 @@ pub(super) async fn remove(shared: &Shared, name: &NodeName) -> Answer<Result<()
             Answer::Unknown(reason) => return Answer::Unknown(reason),
         }
     }
-    // That nobody of this name is there is known only to who leads: a follower's list may be old.
+    // Only a confirmed leader knows that the node is gone, because a follower's member list may be stale.
     match raft.ensure_linearizable(openraft::ReadPolicy::ReadIndex).await {
         Ok(_) => Answer::Done(Ok(())),
         Err(error) => Answer::Unknown(error.to_string()),
@@ -170,7 +172,7 @@ pub(super) async fn remove_at(link: &Link, name: &NodeName) -> Answer<Result<(),
     }
 }
 
-/// Whether somebody votes besides this one, after a learner was made a voter if need be.
+/// Returns whether there is a voter other than `leaving`, promoting a learner if necessary.
 async fn other_voter(raft: &Raft, leaving: u64) -> Answer<bool> {
     let members = membership(raft);
     if members
@@ -189,7 +191,7 @@ async fn other_voter(raft: &Raft, leaving: u64) -> Answer<bool> {
     let promotion = ChangeMembers::AddVoterIds(BTreeSet::from([*id]));
     match raft.change_membership(promotion, true).await {
         Ok(_) => Answer::Done(true),
-        // Another change may be under way: asked again, it will have ended.
+        // Another change may be in progress, in which case a retry succeeds.
         Err(error) => answer(error),
     }
 }
@@ -226,17 +228,18 @@ async fn drop_member(raft: &Raft, id: u64, is_voter: bool) -> Answer<()> {
     }
 }
 
-/// Who may be handed the leadership.
+/// The nodes that may receive the leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Heirs {
-    /// Only who serves: one that leaves, too, would have to hand it on, or nobody stays.
+    /// Only serving nodes. One that is also leaving would have to transfer it again.
     Serving,
-    /// Anybody who lives, since this node cannot be taken out while it leads.
+    /// Any live node, because this node cannot be removed while it leads.
     Living,
 }
 
-/// Hands leadership to the voter that has most of the log, if this node leads and there is such an heir. Ends when
-/// another one leads, the heir cannot any more, or the time is over; then another one is elected when this node is gone.
+/// Transfers the leadership to the eligible voter with the longest log, if this node leads and there is one. Returns
+/// when another node leads, the successor becomes ineligible, or the timeout passes. In the last two cases, an election
+/// follows once this node is gone.
 pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Heirs) {
     let raft = shared.raft();
     let own = *raft.node_id();
@@ -264,7 +267,7 @@ pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Heirs) 
     }
 }
 
-/// The other voter that has most of the log, of those that may inherit; `None` when this node does not lead.
+/// Returns the eligible other voter with the longest log, or `None` if this node does not lead.
 fn heir(shared: &Shared, raft: &Raft, heirs: Heirs) -> Option<(u64, String)> {
     let own = *raft.node_id();
     let metrics = raft.metrics().borrow_watched().clone();
@@ -287,9 +290,9 @@ fn may_inherit(members: &Members, name: &str, heirs: Heirs) -> bool {
     })
 }
 
-/// Whom a peer holds for the leader.
+/// Queries a peer for the leader that it knows.
 pub(super) async fn leader_known_to(link: &Link) -> Option<NodeName> {
-    // Somebody who does not lead answers with who does; removing nobody changes nothing.
+    // A removal with an empty name changes nothing, and a follower responds to it with the leader's name.
     let request = proto::ChangeMembershipRequest {
         remove_node: String::new(),
     };
@@ -307,7 +310,7 @@ pub(super) async fn leader_known_to(link: &Link) -> Option<NodeName> {
     }
 }
 
-/// All members: id, node, whether it votes.
+/// Returns each member's Raft ID, its node, and whether it is a voter.
 pub(super) fn membership(raft: &Raft) -> Vec<(u64, GroupNode, bool)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -319,7 +322,7 @@ pub(super) fn membership(raft: &Raft) -> Vec<(u64, GroupNode, bool)> {
         .collect()
 }
 
-/// Members that have nearly all of the log, as the leader sees it.
+/// Returns the members whose logs are nearly complete, as the leader sees them.
 pub(super) fn up_to_date(raft: &Raft) -> BTreeSet<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

@@ -1,4 +1,4 @@
-//! The replicated log: in memory for reading, on disk for keeping.
+//! The replicated log. Reads are served from memory, and writes also go to disk.
 
 use super::codec::encode;
 use super::disk::{Change, Disk, Done, encoded};
@@ -13,7 +13,7 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// What is read.
+/// The in-memory copy of the log.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     pub(super) entries: BTreeMap<u64, Entry>,
@@ -22,7 +22,7 @@ pub(super) struct Memory {
     pub(super) committed: Option<LogId>,
 }
 
-/// The log. Clones are the same one.
+/// The log store. Clones share it.
 #[derive(Clone)]
 pub(super) struct Log {
     memory: Arc<RwLock<Memory>>,

@@ -1,4 +1,4 @@
-//! The state machine, and the view of it that the node works with.
+//! The Raft state machine, and the view of it that the rest of the node uses.
 
 use super::codec::{decode, encode};
 use super::disk::{Change, Disk};
@@ -15,14 +15,14 @@ use tokio::sync::watch;
 /// The group's state as this node knows it; possibly behind the leader's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ControlView {
-    /// Map, repartitions, settings.
+    /// The map, repartitions and settings.
     pub state: ControlState,
-    /// Index of the last log entry in it.
+    /// The index of the last log entry applied to it.
     pub applied_index: u64,
 }
 
 impl ControlView {
-    /// Whether it says more than `other`: a newer map, or the same map and more of the log.
+    /// Returns whether it has a newer map than `other`, or the same map and a higher log index.
     pub(super) fn is_newer_than(&self, other: &Self) -> bool {
         let order = |view: &Self| {
             (
@@ -51,7 +51,7 @@ struct Inner {
 }
 
 impl Machine {
-    /// Begins with the last snapshot; what the log has beyond it is applied by openraft.
+    /// Starts from the last snapshot. openraft applies the later log entries.
     pub(super) fn new(
         disk: Disk,
         snapshot: Option<(SnapshotMeta, Vec<u8>)>,
@@ -71,7 +71,7 @@ impl Machine {
         Ok(machine)
     }
 
-    /// What was known before, from a peer, stays until this machine knows a map itself.
+    /// Publishes the state as the view. A view adopted from a peer stays until this machine has a map of its own.
     fn publish(&self) {
         let view = {
             let inner = self.inner.lock();
@@ -124,7 +124,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     }
                 }
             };
-            // Whoever hears that it is done shall find it in the view.
+            // Publish before responding, so that the proposer finds its change in the view.
             self.publish();
             if let Some(responder) = responder {
                 responder.send(response);

@@ -1,6 +1,6 @@
 //! Checks that this node's group is still the cluster's, and diagnoses a missing leader.
 //!
-//! Separate from the steward, whose calls wait indefinitely while there is no quorum.
+//! It runs separately from [`super::steward`], whose calls wait indefinitely while there is no quorum.
 
 use super::founder::Founder;
 use super::group::Shared;
@@ -12,12 +12,12 @@ use tokio::time::Instant;
 
 /// Steps between checks while there is no leader.
 const STEPS_WITHOUT_LEADER: u32 = 4;
-/// Steps between checks while there is one. A group that was replaced while it was cut off has a leader too.
+/// Steps between checks while there is a leader. A group that was replaced while it was cut off has a leader too.
 const STEPS_WITH_LEADER: u32 = 20;
 /// Longest wait for the bootstrap row.
 const ROW_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs for as long as the node takes part.
+/// Runs until the group is stopped on this node.
 pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     let step = shared.settings.step;
     let mut checked: Option<Instant> = None;

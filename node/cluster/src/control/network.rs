@@ -1,4 +1,4 @@
-//! The members' calls to each other, over the node's links.
+//! Raft RPCs between members, over the node's links.
 
 use super::codec::{VERSION, decode, encode};
 use super::contact::Contact;
@@ -22,7 +22,7 @@ use tim_proto::peer::v1::raft_client::RaftClient;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-/// A snapshot on its way; it is small, and goes in one piece.
+/// A snapshot in transit. It is small, so it is sent in one piece.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SnapshotMessage {
     pub(super) vote: Vote,
@@ -30,14 +30,14 @@ pub(super) struct SnapshotMessage {
     pub(super) data: String,
 }
 
-/// Makes the clients of one member.
+/// Creates the clients through which this member calls the others.
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) links: Links,
     pub(super) contact: Arc<Contact>,
 }
 
-/// Calls to one member.
+/// The client for one other member.
 pub(super) struct Member {
     links: Links,
     contact: Arc<Contact>,
@@ -58,7 +58,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// What a member is called for.
+/// A Raft RPC.
 #[derive(Clone, Copy)]
 enum Procedure {
     AppendEntries,
@@ -84,11 +84,11 @@ impl Procedure {
     }
 }
 
-/// What became of a call.
+/// Why an RPC failed.
 enum Failure {
     /// There is no link; nothing was sent.
     NoLink(String),
-    /// It was sent and no usable answer came.
+    /// The request was sent, but no usable response came.
     Call(String),
 }
 
@@ -126,7 +126,7 @@ impl Member {
                 .send(link.raft(), message)
                 .await
                 .map_err(|status| match status.code() {
-                    // The node is there, and is another member, or none: asking at once again does not help.
+                    // The node is reachable but has another Raft ID, so an immediate retry would not help.
                     Code::NotFound => Failure::NoLink(status.message().to_owned()),
                     _ => Failure::Call(status.to_string()),
                 })

@@ -33,7 +33,7 @@ pub enum Quorum {
         /// Voters that respond but no longer have their Raft state.
         lost: Vec<String>,
     },
-    /// It never can: too many voters no longer have their Raft state.
+    /// It can never elect one, because too many voters no longer have their Raft state.
     Lost {
         /// Those voters.
         lost: Vec<String>,

@@ -124,7 +124,7 @@ pub(super) async fn recover(shared: &Shared, founder: &dyn Founder, force: bool)
         state,
         applied_index: survey.newest.applied_index.saturating_add(1),
     };
-    // Any later recovery has now to claim the row after the fences were raised, and so gets a higher term.
+    // A later recovery must claim the row after these fences were raised, and so gets a higher term.
     if founder.group().await? != Some(group) {
         return Err(RecoverError::Superseded);
     }

@@ -1,4 +1,4 @@
-//! What other members ask of this one.
+//! The gRPC service that other members call.
 
 use super::codec::{VERSION, decode, encode};
 use super::group::Shared;
@@ -26,7 +26,7 @@ pub(super) struct RaftService {
 type Reply<T> = Result<Response<T>, Status>;
 
 impl RaftService {
-    /// The engine, if the message is for the member that this node is now, and its content.
+    /// Checks a message's version and target Raft ID, and returns the engine with the decoded body.
     fn take<T: DeserializeOwned>(&self, request: Request<RaftMessage>) -> Result<(Engine, T), Status> {
         let message = request.into_inner();
         if message.version != VERSION {
@@ -43,7 +43,7 @@ impl RaftService {
     fn not_leader(&self, hint: Option<NodeName>) -> proto::NotLeader {
         let status = self.shared.status();
         let known = status.leader.as_ref().map(|(_, node)| node.clone());
-        // Oneself is no hint: whoever asks has just been told that this node does not lead.
+        // Never name this node as the leader in a response that says that it is not.
         let leader = hint.or(known).filter(|node| *node != self.shared.node);
         proto::NotLeader {
             leader: leader.map(|node| proto::RaftNode {
@@ -122,12 +122,12 @@ impl Raft for RaftService {
         let caller = connection.and_then(|connection| connection.verified().map(|peer| peer.node.clone()));
         let request = request.into_inner();
         let node = request.node.ok_or_else(|| Status::invalid_argument("no node"))?;
-        // A node joins in its own name only.
+        // A node can only add itself.
         let Some(caller) = caller.filter(|caller| caller.as_str() == node.node && node.raft_id != 0) else {
             return Err(Status::permission_denied("refused"));
         };
         let reply = if ![0, self.shared.group()].contains(&request.group_id) {
-            // Its log is another group's; mixed with this one's it would be worth less than none.
+            // Its log belongs to another group, and mixing the two would corrupt this one.
             membership_reply::Reply::Refused("the node has state from a different control group".to_owned())
         } else if self.leads() {
             match leader::add_learner(&self.shared, node.raft_id, &caller).await {
@@ -187,7 +187,7 @@ impl Raft for RaftService {
             version: VERSION,
             state: encode(&view.state).map_err(failed)?.into(),
             applied_index: view.applied_index,
-            // A number that was drawn but stands for no state is none.
+            // Without voters the node has no state, so it reports no group.
             group_id: if status.voters.is_empty() { 0 } else { status.group },
             member: encode(&own_report(&self.shared)).map_err(failed)?.into(),
         }))

@@ -1,42 +1,40 @@
-//! How the group stands, as this node sees it.
+//! The group's status, as this node sees it.
 
 use super::quorum::Quorum;
 use super::types::TypeConfig;
 use openraft::RaftMetrics;
 use tim_core::id::{NodeName, Term};
 
-/// How the group stands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ControlStatus {
-    /// This node's id in the group.
+    /// This node's Raft ID.
     pub raft_id: u64,
-    /// The group it belongs to; 0 while it belongs to none.
+    /// The ID of this node's group; 0 while it belongs to none.
     pub group: u64,
     /// The leader, if a quorum has recently acknowledged one.
     pub leader: Option<(u64, NodeName)>,
     /// Without a leader: whether one can be elected, once that has been checked.
     pub quorum: Option<Quorum>,
-    /// This node leads; its term is a coordinator's term.
+    /// Whether this node leads. The Raft term is then the coordinator's term.
     pub is_leader: bool,
-    /// This node votes.
+    /// Whether this node is a voter.
     pub is_voter: bool,
-    /// The term.
     pub term: Term,
-    /// Nodes that vote, by name.
+    /// The voters, sorted by name.
     pub voters: Vec<NodeName>,
-    /// Nodes that only follow.
+    /// The learners, sorted by name.
     pub learners: Vec<NodeName>,
     /// Index of the last entry applied here.
     pub applied_index: u64,
     /// Index of the last entry that this node has in its log, applied or not.
     pub last_log_index: u64,
-    /// The engine has stopped on this node, and why; it must be started anew. Chat goes on.
+    /// The reason, if the engine has stopped on this node. The node needs a restart, but chat continues.
     pub failed: Option<String>,
 }
 
 impl ControlStatus {
     pub(super) fn of(metrics: &RaftMetrics<TypeConfig>, group: u64, has_quorum: bool) -> Self {
-        // The committed one: a change that is under way may still be undone.
+        // Use the committed membership, because a change in progress may still be undone.
         let membership = metrics.committed_membership_config.membership();
         let name = |id: &u64| {
             membership

@@ -1,4 +1,4 @@
-//! What a node does about the group by itself: found it, join it, and, as its leader, look after map and voters.
+//! A node's background work on the group: it founds or joins it and, as the leader, maintains the map and the voters.
 
 use super::codec::{VERSION, decode};
 use super::founder::{Founder, FounderError};
@@ -16,13 +16,13 @@ use tim_core::control::Command;
 use tim_proto::peer::v1::ReadMapRequest;
 use tokio::time::Instant;
 
-/// A member that does not lead makes sure this often that it is still one. Who was taken out while it was away is never
-/// told: a learner asks for no votes, and its file names the leader of then as the one of now.
+/// The interval at which a follower confirms that it is still a member. A node that was removed while it was down is
+/// never notified: a learner requests no votes, and its file still names the former leader.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(15);
-/// After a question that nobody answered.
+/// The delay after a failed confirmation.
 const CONFIRM_RETRY: Duration = Duration::from_secs(2);
 
-/// Goes on for as long as the node takes part.
+/// Runs until the group is stopped on this node.
 pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     let mut steward = Steward {
         shared,
@@ -41,7 +41,7 @@ pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
         let pause = tokio::time::sleep(steward.shared.settings.step);
         tokio::select! {
             () = pause => {}
-            // A node has come: it may know the map, or the leader.
+            // A new node may know the map or the leader.
             Ok(()) = members.changed(), if steward.shared.group() == 0 => {}
         }
     }
@@ -51,9 +51,9 @@ struct Steward {
     shared: Arc<Shared>,
     founder: Arc<dyn Founder>,
     leader_seen: Instant,
-    /// When to ask the leader for the place that this node should have.
+    /// When to confirm this node's membership with the leader.
     confirm_at: Instant,
-    /// Since when nobody has been found with any state.
+    /// Since when no node has been found to have any state.
     nobody_since: Option<Instant>,
     presence: HashMap<String, (Kind, Instant)>,
     last_complaint: String,
@@ -86,7 +86,7 @@ impl Steward {
         }
         self.nobody_since = None;
         if self.leader_seen.elapsed() >= self.shared.settings.leaderless_max {
-            // It may have been taken out while it was away, or the group may be another one by now.
+            // The node may have been removed while it was down, or the group may have been replaced.
             self.leader_seen = Instant::now();
             self.look_at_peers().await;
             let _ = self.join().await;
@@ -111,7 +111,7 @@ impl Steward {
         }
     }
 
-    /// A node without state: is the group its own to found, or somebody else's to join?
+    /// Joins the cluster's group, or founds it if that falls to this node. Runs while the node has no state.
     async fn find_a_place(&mut self) -> Attempt {
         let anybody = self.look_at_peers().await;
         if self.join().await {
@@ -155,11 +155,11 @@ impl Steward {
         Ok(())
     }
 
-    /// Asks the leader, if anybody knows one, for a place as learner.
+    /// Requests that the leader, if any peer knows one, adds this node as a learner. Returns whether it is a member.
     async fn join(&mut self) -> bool {
         let raft_id = *self.shared.raft().node_id();
         let status = self.shared.status();
-        // A number that was drawn but stands for no state is none.
+        // Without voters the node has no state, so it reports no group.
         let group = if status.voters.is_empty() { 0 } else { status.group };
         let mut asked = Vec::new();
         for link in self.shared.peers().await {
@@ -190,7 +190,7 @@ impl Steward {
         false
     }
 
-    /// Takes over what others know; whether any of them belongs to a group, or did not answer.
+    /// Adopts the newest view among the peers. Returns whether any of them belongs to a group or did not respond.
     async fn look_at_peers(&self) -> bool {
         let others = self.shared.members.borrow().nodes().len().saturating_sub(1);
         let links = self.shared.peers().await;
@@ -214,7 +214,7 @@ impl Steward {
         anybody
     }
 
-    /// Of several nodes that could found the group anew one does.
+    /// Returns whether this node has the lowest name, so that only one node recreates the group.
     fn is_first(&self) -> bool {
         self.shared.members.borrow().nodes().keys().next() == Some(&self.shared.node)
     }
@@ -236,7 +236,7 @@ impl Steward {
         Ok(())
     }
 
-    /// A database that does not answer stops no leader.
+    /// Logs a database error instead of returning it, so that it does not block the leader's other work.
     fn tolerate(&mut self, error: Box<dyn std::error::Error + Send + Sync>) -> Attempt {
         if error.downcast_ref::<FounderError>().is_some() {
             self.complain(error.as_ref());

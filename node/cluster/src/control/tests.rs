@@ -1,4 +1,5 @@
-//! Nodes of one process with real files, sockets and certificates; each in a runtime of its own, so that ending it is a crash.
+//! Several nodes in one process, with real files, sockets and certificates. Each has its own runtime, so dropping that
+//! simulates a crash.
 
 mod recovery;
 
@@ -26,7 +27,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Longest wait for anything; only a failing test waits that long.
+/// The timeout of every wait. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Files;
@@ -52,12 +53,12 @@ fn opened(disk: Disk, stored: Stored) -> (Log, Machine) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn log_and_machine_keep_what_the_engine_demands_of_them() {
+async fn log_and_state_machine_pass_the_openraft_suite() {
     Suite::test_all(Files).await.unwrap();
 }
 
 #[tokio::test]
-async fn what_was_written_is_there_after_a_restart_and_the_raft_id_is_the_volumes() {
+async fn state_and_raft_id_survive_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let (disk, stored) = Disk::open(folder.path()).unwrap();
     let raft_id = stored.raft_id;
@@ -89,7 +90,7 @@ async fn reopened(folder: &std::path::Path) -> Stored {
     }
 }
 
-/// The row and the fences.
+/// A fake of the bootstrap row and the fences.
 #[derive(Default)]
 struct Database {
     row: Mutex<Option<u64>>,
@@ -173,7 +174,7 @@ struct Node {
     address: SocketAddr,
     generation: u64,
     state: MemberState,
-    /// The others cannot see it, though it sees them.
+    /// Whether the node is hidden from the others, although it sees them.
     unseen: bool,
     running: Option<(Runtime, ControlGroup)>,
 }
@@ -233,7 +234,7 @@ impl Cluster {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap();
             let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
-            // A former life's writer may need a moment to close the file.
+            // The previous process's writer may need a moment to close the file.
             let group = loop {
                 let opened = ControlGroup::open(
                     &folder,
@@ -265,7 +266,7 @@ impl Cluster {
         self.show_members();
     }
 
-    /// What membership would show: those that run.
+    /// Publishes the running nodes as the gossip members.
     fn show_members(&self) {
         let running = self
             .nodes
@@ -299,7 +300,7 @@ impl Cluster {
         runtime.block_on(async { tokio::time::timeout(PATIENCE, work).await.expect("in time") })
     }
 
-    /// Waits until the node's status is as wished.
+    /// Waits until the node's status satisfies `wished`.
     fn until(&self, index: usize, wished: impl Fn(&ControlStatus) -> bool) -> Arc<ControlStatus> {
         let mut status = self.group(index).status();
         self.block(index, async {
@@ -356,7 +357,7 @@ fn has(view: &ControlView, setting: &str) -> bool {
 }
 
 #[test]
-fn three_nodes_found_one_group_and_go_on_without_their_leader() {
+fn three_nodes_found_one_group_and_survive_losing_the_leader() {
     let mut cluster = Cluster::formed(3, 3);
     for index in 0..3 {
         cluster.propose(index, set(&format!("from-{index}"))).unwrap();
@@ -379,7 +380,7 @@ fn three_nodes_found_one_group_and_go_on_without_their_leader() {
     let status = cluster.until(survivor, |status| {
         status.leader.as_ref().is_some_and(|(_, node)| *node != dead)
     });
-    assert_eq!(status.voters.len(), 3, "who is away for a moment keeps its vote");
+    assert_eq!(status.voters.len(), 3, "a briefly absent voter stays a voter");
     cluster.propose(survivor, set("without")).unwrap();
 
     cluster.start(leader);
@@ -440,7 +441,7 @@ fn voters_follow_the_nodes_and_a_removed_one_is_gone_before_it_stops() {
     });
     let voter = cluster.leader();
     let other = (0..3).find(|index| *index != leader && *index != voter).unwrap();
-    // The last voter goes: the learner becomes one first.
+    // Removing the last voter promotes the learner first.
     let group = cluster.group(other).clone();
     cluster.block(other, group.remove(&name(voter))).unwrap();
     cluster.kill(voter);
@@ -452,9 +453,9 @@ fn voters_follow_the_nodes_and_a_removed_one_is_gone_before_it_stops() {
 }
 
 #[test]
-fn a_learner_that_was_taken_out_while_it_was_away_is_taken_in_again() {
+fn learner_removed_while_down_rejoins() {
     let mut cluster = Cluster::formed(3, 3);
-    // One leaves, the group shrinks to one voter, and the learner's place goes while it is down.
+    // One node leaves, the group shrinks to one voter, and the learner is removed while it is down.
     let leaving = (cluster.leader() + 1) % 3;
     cluster.block(leaving, cluster.group(leaving).leave()).unwrap();
     cluster.kill(leaving);
@@ -489,7 +490,7 @@ fn leadership_moves_before_a_node_stops() {
 }
 
 #[test]
-fn leadership_is_handed_to_nobody_who_leaves_too() {
+fn leadership_is_not_transferred_to_a_draining_node() {
     let mut cluster = Cluster::formed(3, 3);
     let leader = cluster.leader();
     for (index, node) in cluster.nodes.iter_mut().enumerate() {
@@ -513,11 +514,11 @@ fn without_a_leader_a_new_node_reads_the_map_from_any_peer() {
     cluster.kill(2);
     let new = cluster.add();
     cluster.until_view(new, |view| has(view, "before") && view.state.map == Some(map()));
-    assert_eq!(cluster.until(new, |_| true).group, 0, "it is no member");
+    assert_eq!(cluster.until(new, |_| true).group, 0, "it is not a member");
 }
 
 #[test]
-fn when_all_state_is_lost_one_group_is_founded_anew_from_the_fences() {
+fn group_is_recreated_from_the_fences_when_all_state_is_lost() {
     let mut cluster = Cluster::formed(3, 3);
     cluster.settings.lost_after = Duration::from_millis(300);
     let former = cluster.until(0, |_| true).group;
@@ -540,7 +541,7 @@ fn when_all_state_is_lost_one_group_is_founded_anew_from_the_fences() {
     }
     let status = cluster.until(0, |status| status.leader.is_some());
     assert!(status.term > Term(40), "the fences refuse a lower term");
-    // One that kept its state of the former group finds that it is worth nothing now.
+    // A node that kept the former group's state discards it.
     cluster.start(keeper);
     let group = cluster.until(0, |_| true).group;
     cluster.until(keeper, |status| {
@@ -549,7 +550,7 @@ fn when_all_state_is_lost_one_group_is_founded_anew_from_the_fences() {
 }
 
 #[test]
-fn a_member_that_was_cut_off_takes_nothing_of_its_former_group_into_one_founded_meanwhile() {
+fn partitioned_member_discards_its_state_when_joining_a_new_group() {
     let mut cluster = Cluster::new(0);
     cluster.settings.lost_after = Duration::from_millis(300);
     cluster.settings.leaderless_max = Duration::from_secs(1);

@@ -1,16 +1,16 @@
-//! What is replicated, in openraft's terms.
+//! The group's types for openraft.
 
 use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use tim_core::control::{Command, Response};
 
-/// A command as it stands in the log.
+/// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Proposal(pub(super) Command);
 
 impl fmt::Display for Proposal {
-    /// The kind only: openraft prints proposals, and settings may hold what a log should not.
+    /// Prints only the kind, because openraft logs proposals and settings may be sensitive.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match &self.0 {
             Command::Initialise(_) => "initialise",
@@ -25,7 +25,7 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// A member of the group: its node's name; where that is, membership knows.
+/// A member of the group, identified by its node's name. Gossip provides the address.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct GroupNode {
     pub(super) name: String,

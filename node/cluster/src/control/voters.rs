@@ -1,17 +1,16 @@
-//! Who votes: an odd number up to five, following the nodes with delay. Pure.
+//! Chooses the voters: an odd number up to five, which follows the nodes with a delay. Pure.
 //!
-//! It grows from one odd number to the next in one change: with two voters, the loss of either one's volume would be the loss
-//! of the group. It shrinks by one at a time.
+//! The set grows from one odd number to the next in a single change, because with two voters the loss of either volume
+//! would lose the group. It shrinks by one at a time.
 
 use std::time::Duration;
 
-/// Most voters.
 const VOTERS_MAX: usize = 5;
-/// A learner is made a voter when it has been there and up to date for this long.
+/// A learner is promoted once it has served for this long and is up to date.
 const PROMOTE_AFTER: Duration = Duration::from_secs(3);
-/// A voter that has been away for this long is replaced, if somebody can take its place.
+/// A voter that has been absent for this long is replaced, if a learner is ready.
 const REPLACE_AFTER: Duration = Duration::from_secs(60);
-/// A member that has been away for this long counts no more.
+/// A member that has been absent for this long stops counting, and is removed.
 const GONE_AFTER: Duration = Duration::from_secs(600);
 
 /// A member of the group as its leader sees it.
@@ -21,33 +20,33 @@ pub(super) struct Candidate {
     pub(super) name: String,
     pub(super) is_voter: bool,
     pub(super) presence: Presence,
-    /// Has nearly all of the log.
+    /// Whether its log is nearly complete.
     pub(super) is_up_to_date: bool,
 }
 
-/// Whether membership shows its node.
+/// A member's state according to gossip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// Serving, for so long.
+    /// It has been serving for this long.
     Serving(Duration),
-    /// There, but coming or going.
+    /// It is joining or draining.
     Other,
-    /// Away, for so long.
+    /// It has been absent for this long.
     Away(Duration),
 }
 
-/// One step.
+/// One change to the group's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Learners to voters, together.
+    /// Promotes these learners to voters in one change.
     Promote(Vec<u64>),
-    /// Voter to learner.
+    /// Demotes a voter to a learner.
     Demote(u64),
-    /// Learner out of the group.
+    /// Removes a learner from the group.
     Forget(u64),
 }
 
-/// The next step, if one is due. `own` is the leader, which is never demoted here.
+/// Returns the next change, if one is due. `own` is the leader, which is never demoted here.
 pub(super) fn next_step(own: u64, members: &[Candidate]) -> Option<Step> {
     let count = members.iter().filter(|member| !member.is_gone()).count();
     let wanted = odd(count.min(VOTERS_MAX));
@@ -62,7 +61,7 @@ pub(super) fn next_step(own: u64, members: &[Candidate]) -> Option<Step> {
         return Some(Step::Promote(ready[..reachable - n_well].to_vec()));
     }
     if n_voters > wanted {
-        // Those away first; then the highest name, which scaling takes first too.
+        // Demote absent voters first, and then the highest name, which scaling down also removes first.
         let voters = members
             .iter()
             .filter(|member| member.is_voter && member.id != own);
@@ -96,14 +95,14 @@ impl Candidate {
     }
 }
 
-/// Who can be made a voter, lowest name first.
+/// Returns the learners that can be promoted, lowest name first.
 fn promotable(members: &[Candidate]) -> Vec<u64> {
     let mut ready: Vec<&Candidate> = members.iter().filter(|member| member.is_promotable()).collect();
     ready.sort_by_key(|member| &member.name);
     ready.iter().map(|member| member.id).collect()
 }
 
-/// The largest odd number that is not larger; one for none.
+/// Rounds down to an odd number, and to at least 1.
 fn odd(number: usize) -> usize {
     number.saturating_sub(1) / 2 * 2 + 1
 }
@@ -124,7 +123,7 @@ mod tests {
         }
     }
 
-    /// Carries out steps until none is left; gives the voters and every number of voters on the way.
+    /// Applies steps until none is left. Returns the voters, and their number after each step.
     fn settle(mut members: Vec<Candidate>) -> (Vec<u64>, Vec<usize>) {
         let n_voters = |members: &[Candidate]| members.iter().filter(|member| member.is_voter).count();
         let mut numbers = vec![n_voters(&members)];
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_is_odd_and_at_most_five() {
+    fn number_of_voters_is_odd_and_at_most_five() {
         for (n_nodes, voters) in [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (6, 5), (16, 5)] {
             let members = (0..n_nodes).map(|id| member(id, id == 0, LONG)).collect();
             let (found, numbers) = settle(members);
@@ -165,14 +164,14 @@ mod tests {
     }
 
     #[test]
-    fn one_alone_does_not_become_the_second_voter() {
+    fn single_learner_is_not_promoted_to_second_voter() {
         let joining = member(2, false, Presence::Other);
         let members = vec![member(0, true, LONG), member(1, false, LONG), joining];
         assert_eq!(next_step(0, &members), None);
     }
 
     #[test]
-    fn who_has_just_come_or_lags_or_goes_does_not_vote_yet() {
+    fn new_lagging_or_draining_learner_is_not_promoted() {
         let mut late = member(2, false, LONG);
         late.is_up_to_date = false;
         let members = vec![
@@ -185,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_away_is_replaced_if_somebody_can() {
+    fn absent_voter_is_replaced_if_a_learner_is_ready() {
         let away = Presence::Away(Duration::from_secs(61));
         let mut members = vec![
             member(0, true, LONG),
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_gone_for_good_is_forgotten_and_the_number_follows() {
+    fn long_absent_member_is_removed_and_voters_shrink() {
         let gone = Presence::Away(Duration::from_secs(601));
         let members = vec![
             member(0, true, LONG),

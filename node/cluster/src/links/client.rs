@@ -1,4 +1,4 @@
-//! Making one connection.
+//! Opens one connection to a peer.
 
 use super::LinkError;
 use super::handshake::{Handshaker, Refusal, VerifiedPeer};
@@ -26,7 +26,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Code;
 use tonic::transport::Channel;
 
-/// One connection to a peer on which both have proved themselves. Clones share it.
+/// A mutually authenticated connection to a peer. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Link {
     channel: Channel,
@@ -36,12 +36,12 @@ pub struct Link {
 }
 
 impl Link {
-    /// Who is at the other end.
+    /// Returns the authenticated peer.
     pub fn peer(&self) -> &VerifiedPeer {
         &self.peer
     }
 
-    /// Where it was reached.
+    /// Returns the address at which the peer was reached.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -51,7 +51,7 @@ impl Link {
         self.closed.is_cancelled()
     }
 
-    /// Waits until the connection has ended. Calls under way have failed then, or will.
+    /// Waits until the connection has ended. Calls in flight have then failed, or will.
     pub fn closed(&self) -> WaitForCancellationFutureOwned {
         self.closed.clone().cancelled_owned()
     }
@@ -75,69 +75,69 @@ impl Link {
         ))
     }
 
-    /// Calls to conversation homes.
+    /// Returns the client for conversation homes.
     pub fn home(&self) -> HomeClient<Channel> {
         HomeClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Calls to presence shards.
+    /// Returns the client for presence shards.
     pub fn presence(&self) -> PresenceClient<Channel> {
         PresenceClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Calls about verified passwords.
+    /// Returns the client for the cache of verified passwords.
     pub fn passwords(&self) -> PasswordsClient<Channel> {
         PasswordsClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Calls to sessions.
+    /// Returns the client for deliveries to sessions.
     pub fn delivery(&self) -> DeliveryClient<Channel> {
         DeliveryClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The stream of deliveries and lookups.
+    /// Returns the client for the stream of deliveries and lookups.
     pub fn exchange(&self) -> ExchangeClient<Channel> {
         ExchangeClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Calls to live streams.
+    /// Returns the client for live streams.
     pub fn streams(&self) -> StreamsClient<Channel> {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Gossip of session lists with the data centre's gateway.
+    /// Returns the client for gossiping session lists with the data centre's gateway.
     pub fn coordinates(&self) -> CoordinatesClient<Channel> {
         CoordinatesClient::new(self.channel.clone())
     }
 
-    /// Calls to the node that runs the federation's directory.
+    /// Returns the client for the node that runs the federation's directory.
     pub fn directory(&self) -> DirectoryClient<Channel> {
         DirectoryClient::new(self.channel.clone())
     }
 
-    /// Announcements of changed mailboxes.
+    /// Returns the client for announcing changed mailboxes.
     pub fn mailboxes(&self) -> MailboxesClient<Channel> {
         MailboxesClient::new(self.channel.clone())
     }
 
-    /// Calls for the cluster overview.
+    /// Returns the client for the cluster overview.
     pub fn overview(&self) -> OverviewClient<Channel> {
         OverviewClient::new(self.channel.clone())
     }
 
-    /// Calls to the control group.
+    /// Returns the client for the control group.
     pub(crate) fn raft(&self) -> RaftClient<Channel> {
         RaftClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -145,7 +145,7 @@ impl Link {
     }
 }
 
-/// Connects, with both handshakes, within [`CONNECT_TIMEOUT`].
+/// Connects and completes the TLS and cluster handshakes within [`CONNECT_TIMEOUT`].
 pub(super) async fn connect(
     trust: &Trust,
     handshaker: &Handshaker,
@@ -168,7 +168,7 @@ pub(super) async fn connect(
         let reply = reply.map_err(|status| match status.code() {
             Code::PermissionDenied => LinkError::Secret { node: node.clone() },
             Code::FailedPrecondition => LinkError::Version { node: node.clone() },
-            // The other side says what is wrong with our certificate only by ending the connection.
+            // A peer that rejects our certificate only closes the connection, without a reason.
             _ if trust.status().expired => LinkError::Expired { node: node.clone() },
             _ => unreachable(node, status.to_string()),
         })?;

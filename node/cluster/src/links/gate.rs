@@ -1,4 +1,4 @@
-//! Which calls a connection may make.
+//! Authorises the calls of a connection by its role.
 
 use super::handshake::refused;
 use super::stream::PeerConnection;
@@ -13,7 +13,7 @@ const CONTROL: &str = "/tim.control.v1.";
 const HANDSHAKE: &str = "/tim.peer.v1.Link/Handshake";
 const PEER: &str = "/tim.peer.v1.";
 
-/// Whether a call of that path may be made on that connection.
+/// Returns whether the connection may call this path.
 pub(super) fn allows(connection: &PeerConnection, path: &str) -> bool {
     match connection.identity() {
         PeerIdentity::Operator { .. } => path.starts_with(CONTROL),
@@ -22,7 +22,7 @@ pub(super) fn allows(connection: &PeerConnection, path: &str) -> bool {
     }
 }
 
-/// Puts the gate before all services.
+/// Wraps every service in a [`Gate`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct GateLayer;
 
@@ -34,7 +34,7 @@ impl<S> Layer<S> for GateLayer {
     }
 }
 
-/// Lets through what [`allows`] allows.
+/// Rejects the calls that [`allows`] does not permit.
 #[derive(Debug, Clone)]
 pub(super) struct Gate<S> {
     inner: S,
@@ -62,7 +62,7 @@ where
             Some(connection) if allows(&connection, request.uri().path()) => {
                 futures::future::Either::Left(self.inner.call(request))
             }
-            // Without a connection's identity nothing is served: whoever wires this up otherwise is told so by every call.
+            // A request without a connection identity is refused too, so that incorrect wiring fails every call.
             _ => futures::future::Either::Right(ready(Ok(refused().into_http()))),
         }
     }
@@ -75,7 +75,7 @@ mod tests {
     use tim_core::id::{Generation, NodeName};
 
     #[test]
-    fn roles_and_proof_decide() {
+    fn calls_are_authorised_by_role_and_handshake() {
         let connection =
             |uri: &str| PeerConnection::new(uri.parse().unwrap(), "127.0.0.1:1".parse().unwrap(), [0; 32]);
         let operator = connection("tim://chat/operator");

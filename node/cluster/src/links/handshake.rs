@@ -1,8 +1,8 @@
-//! The proof that both ends hold the cluster secret, bound to one connection.
+//! The handshake in which both ends prove that they hold the cluster secret, bound to one connection.
 //!
-//! Each side authenticates, under a key of the ring, who it is, what it speaks, the nonces, and a value that the TLS session
-//! of this connection and no other yields. A proof that is passed on, or replayed, proves nothing. The caller proves first;
-//! who fails is told "refused" and nothing else.
+//! Each side computes an HMAC, with a key of the ring, over its identity, its versions, the nonces and a value exported
+//! from this connection's TLS session. A relayed or replayed proof is therefore invalid. The caller proves itself
+//! first, and a failure gets only the response "refused".
 
 use super::stream::{EXPORTER_BYTES, PeerConnection};
 use crate::keyring::KeyRing;
@@ -22,18 +22,17 @@ const NONCE_BYTES: usize = 16;
 const CALLER: &[u8] = b"tim link caller v1";
 const SERVER: &[u8] = b"tim link server v1";
 
-/// A node that has proved itself.
+/// A node that has passed the handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifiedPeer {
-    /// Its name.
     pub node: NodeName,
-    /// Its life when it connected.
+    /// Its generation when it connected.
     pub generation: Generation,
     /// The highest feature level that both support.
     pub version: u32,
 }
 
-/// This node's part in handshakes, as caller and as server.
+/// Performs this node's side of handshakes, as caller and as server.
 #[derive(Clone)]
 pub struct Handshaker {
     cluster_id: String,
@@ -51,20 +50,20 @@ type Describe = Arc<dyn Fn(&mut FeaturesReply) + Send + Sync>;
 /// Why a handshake failed, for the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// Proof not accepted, or none given back.
+    /// The peer rejected this node's proof, or returned no valid one.
     Secret,
     /// No version in common.
     Version,
 }
 
-/// What the caller keeps until the answer.
+/// The state that the caller keeps until the response.
 pub(super) struct Offer {
     nonce: [u8; NONCE_BYTES],
     key_tag: Vec<u8>,
 }
 
 impl Handshaker {
-    /// For a node of a cluster, with the key ring in use.
+    /// Creates the handshaker of a node, which uses the current key ring.
     pub fn new(cluster_id: &str, node: NodeName, keys: Arc<ArcSwap<KeyRing>>) -> Self {
         Self {
             cluster_id: cluster_id.to_owned(),
@@ -108,17 +107,15 @@ impl Handshaker {
         reply
     }
 
-    /// This node.
     pub fn node(&self) -> &NodeName {
         &self.node
     }
 
-    /// Its cluster.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// Says the node's present life in handshakes from now on.
+    /// Sets the generation that later handshakes report.
     pub fn set_generation(&self, generation: Generation) {
         self.generation.store(generation.0, Ordering::Relaxed);
     }
@@ -170,7 +167,7 @@ impl Handshaker {
         })
     }
 
-    /// Judges a caller; the answer on success proves this node in turn.
+    /// Authenticates a caller. On success, the reply contains this node's own proof.
     fn judge(
         &self,
         request: &HandshakeRequest,
@@ -199,7 +196,7 @@ impl Handshaker {
             version,
             nonce: nonce.to_vec().into(),
             proof: Vec::new().into(),
-            // The caller's key: it is known to hold that one, while a ring is being replaced.
+            // Use the caller's key: during a rotation, it is the only one that the caller is known to hold.
             key_tag: request.key_tag.clone(),
             node: self.node.to_string(),
             boot_generation: self.generation.load(Ordering::Relaxed),
@@ -215,7 +212,7 @@ impl Handshaker {
     }
 }
 
-/// Why a caller was refused; for our own log only.
+/// Why a caller was refused. It is used only for this node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Refused {
     Role,
@@ -253,7 +250,7 @@ impl Link for Handshaker {
                 };
                 let (code, peer) = (cause.code, connection.identity());
                 tracing::warn!(code, %peer, remote = %connection.remote(), "{code}: {}", cause.what);
-                // Only who holds the secret is told that it is about the version.
+                // Only a caller that holds the secret learns that the version is the reason.
                 Err(if reason == Refused::Version {
                     Status::failed_precondition("no protocol version in common")
                 } else {
@@ -268,7 +265,7 @@ pub(super) fn refused() -> Status {
     Status::permission_denied("refused")
 }
 
-/// Every part with its length, so that no two texts read the same.
+/// Concatenates the parts with length prefixes, so that different inputs give different texts.
 fn text(parts: &[&[u8]]) -> Vec<u8> {
     let mut text = Vec::new();
     for part in parts {

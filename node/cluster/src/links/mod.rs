@@ -1,12 +1,12 @@
 //! Connections between nodes, and from the operator to a node: gRPC over mutual TLS.
 //!
-//! Serving: [`PeerServer`] accepts, checks certificates, and lets a call through only if the caller's role may make it
-//! (`gate`): the operator calls `NodeControl` and nothing else; a node calls the peer services, and before its first call
-//! it must prove on this very connection that it holds the cluster secret ([`Handshaker`]).
+//! [`PeerServer`] accepts connections, checks certificates and authorises each call by the caller's role (`gate`). The
+//! operator may call only `NodeControl`. A node may call the peer services, once it has proved on the same connection
+//! that it holds the cluster secret ([`Handshaker`]).
 //!
-//! Calling: [`Links`] keeps one connection per peer, by node name; the address comes from membership. A connection that
-//! ends is never replaced under the hands of who uses it: [`Link::closed`] tells, the next [`Links::link`] makes a new one,
-//! with a new proof.
+//! [`Links`] keeps one outgoing connection per peer, by node name, and gets the address from membership. A connection
+//! is never replaced transparently: [`Link::closed`] reports its end, and the next [`Links::link`] opens a new one with
+//! a new handshake.
 
 mod client;
 mod gate;
@@ -25,11 +25,11 @@ pub use tim_trust::links::{
     LinkError, operator_channel,
 };
 
-/// Largest message between nodes, either way, in bytes.
+/// The maximum size of a message between nodes in either direction, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// Connections a node serves.
+/// The maximum number of connections that a node serves.
 pub const CONNECTIONS_MAX: usize = 1_024;
-/// TLS handshakes under way at once.
+/// The maximum number of concurrent TLS handshakes.
 pub const HANDSHAKES_MAX: usize = 64;
 
 #[cfg(test)]

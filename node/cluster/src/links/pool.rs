@@ -1,4 +1,4 @@
-//! One link per peer, made when it is first needed.
+//! The connection pool: one link per peer, opened on first use.
 
 use super::LinkError;
 use super::client::{Link, connect};
@@ -49,7 +49,7 @@ struct Attempts {
 }
 
 impl Links {
-    /// Links to whomever membership shows.
+    /// Creates a pool for the nodes in `members`.
     pub fn new(trust: Trust, handshaker: Handshaker, members: watch::Receiver<Arc<Members>>) -> Self {
         let shared = Shared {
             trust,
@@ -62,27 +62,27 @@ impl Links {
         }
     }
 
-    /// This node's own response to [`Link::features`].
+    /// Returns this node's own response to [`Link::features`].
     pub fn own_features(&self) -> FeaturesReply {
         self.shared.handshaker.own_features()
     }
 
-    /// The link to a node if there is one; never waits.
+    /// Returns the open link to a node, if there is one, without waiting.
     pub fn standing(&self, node: &NodeName) -> Option<Link> {
         let slot = self.shared.slots.lock().get(node).cloned()?;
         slot.standing()
     }
 
-    /// The link to a node, made now if need be. Concurrent callers share one attempt.
+    /// Returns the link to a node, connecting if necessary. Concurrent callers share one attempt.
     ///
     /// # Errors
-    /// There is none; nothing was sent. See [`LinkError`] for what helps.
+    /// No link could be opened, and nothing was sent. [`LinkError`] describes the remedies.
     pub async fn link(&self, node: &NodeName) -> Result<Link, LinkError> {
         let slot = self.shared.slots.lock().entry(node.clone()).or_default().clone();
         if let Some(link) = slot.standing() {
             return Ok(link);
         }
-        // A task of its own: a caller that gives up must not undo what has been achieved for the next one.
+        // Connect in a separate task, so that a cancelled caller does not abort the attempt for the next one.
         let attempt = tokio::spawn(self.clone().attempt(node.clone(), slot));
         attempt.await.unwrap_or_else(|_| {
             Err(LinkError::Unreachable {
@@ -107,7 +107,7 @@ impl Links {
             let connecting = connect(&self.shared.trust, &self.shared.handshaker, &node, address);
             tokio::select! {
                 made = connecting => break (made, address),
-                // Where it was nobody may answer, not even with a refusal: whoever waits here must not wait for that.
+                // The old address may not even refuse the connection, so do not wait for its timeout.
                 () = self.moved(&node, target) => {}
             }
         };
@@ -125,7 +125,7 @@ impl Links {
         }
     }
 
-    /// Returns once membership shows the node in another place or life than that.
+    /// Returns once membership shows the node with another address or generation than `from`.
     async fn moved(&self, node: &NodeName, from: (SocketAddr, Generation)) {
         let mut members = self.shared.members.clone();
         let has_moved = |members: &Arc<Members>| {
@@ -133,13 +133,13 @@ impl Links {
             present.is_some_and(|member| (member.address, member.generation) != from)
         };
         if members.wait_for(has_moved).await.is_err() {
-            // Membership has ended, and tells of nobody any more.
+            // Membership has stopped, so no further change will come.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Where the node is now. One that membership has lost is tried where it was: the group that keeps the map goes on
-    /// over links while gossip is disturbed.
+    /// Updates the node's address from membership. A node that membership has lost is tried at its last address, so
+    /// that the control group keeps working while gossip is disrupted.
     fn target(&self, node: &NodeName, attempts: &mut Attempts) -> Result<(), LinkError> {
         let members = self.shared.members.borrow();
         let present = members
@@ -197,7 +197,7 @@ impl Attempts {
     }
 }
 
-/// Doubles, is bounded, and is spread over its upper half so that nodes do not try in step.
+/// Returns an exponential, bounded backoff with jitter over its upper half, so that nodes do not retry in step.
 fn backoff(n_failed: u32, random: u8) -> Duration {
     let whole = BACKOFF.delay(n_failed);
     whole / 2 + whole.mul_f64(f64::from(random) / 512.0)

@@ -1,4 +1,4 @@
-//! Accepting connections.
+//! Accepts connections from peers and the operator.
 
 use super::gate::GateLayer;
 use super::handshake::Handshaker;
@@ -21,12 +21,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-/// How long to wait after accepting failed (no file handles left, for instance).
+/// The delay after a failed accept, for example when file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Accepted connections that may wait to be served.
+/// The maximum number of accepted connections that wait to be served.
 const ACCEPTED_QUEUE_MAX: usize = 16;
 
-/// Serving has ended with an error; connections are closed.
+/// The server has stopped with an error, and its connections are closed.
 #[derive(Debug, thiserror::Error)]
 #[error("peer server: {0}")]
 pub struct ServeError(#[from] tonic::transport::Error);
@@ -35,19 +35,19 @@ pub struct ServeError(#[from] tonic::transport::Error);
 pub struct PeerServer {
     /// A bound socket.
     pub listener: TcpListener,
-    /// Certificate, key and roots in use.
+    /// The current certificate, key and roots.
     pub trust: Trust,
-    /// This node's part in handshakes.
     pub handshaker: Handshaker,
-    /// How long calls under way may take after shutdown was asked for.
+    /// How long calls in flight may continue after shutdown is requested.
     pub grace: Duration,
 }
 
 impl PeerServer {
-    /// Serves these services, besides the handshake, until `shutdown`; then calls under way for the grace at most.
+    /// Serves these services and the handshake until `shutdown`, and then waits up to the grace period for calls in
+    /// flight.
     ///
     /// # Errors
-    /// The HTTP/2 server failed as a whole; a single connection's failure is none.
+    /// The HTTP/2 server failed as a whole. The failure of a single connection is not an error.
     pub async fn serve(self, mut routes: Routes, shutdown: CancellationToken) -> Result<(), ServeError> {
         routes = routes.add_service(LinkServer::new(self.handshaker));
         let (accepted, incoming) = mpsc::channel(ACCEPTED_QUEUE_MAX);
@@ -75,7 +75,7 @@ impl PeerServer {
         };
         tokio::select! {
             served = server => served?,
-            // Streams between nodes have no end of their own.
+            // Streams between nodes never end by themselves.
             () = grace => {}
         }
         Ok(())
@@ -106,7 +106,7 @@ impl Acceptor {
         }
     }
 
-    /// Starts the TLS handshake, if there is room.
+    /// Starts the TLS handshake, unless a connection limit is reached.
     fn admit(&self, stream: TcpStream, remote: SocketAddr) {
         let permits = (
             self.connections.clone().try_acquire_owned(),
@@ -150,7 +150,7 @@ async fn secure(
     Ok(PeerStream::new(stream, Some(connection), permit))
 }
 
-/// A failed handshake in our log, by its cause; the other side was told no more than TLS tells.
+/// Logs a failed TLS handshake with its cause. The other side gets only the TLS alert.
 fn say_refused(remote: SocketAddr, error: &io::Error) {
     use rustls::{CertificateError, Error};
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
@@ -159,7 +159,7 @@ fn say_refused(remote: SocketAddr, error: &io::Error) {
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
         )) => &node::CERTIFICATE_EXPIRED,
         Some(Error::InvalidCertificate(_) | Error::NoCertificatesPresented) => &node::WRONG_CLUSTER,
-        // Port scanners and health checks of the network come and go without a word.
+        // Port scanners and TCP health checks connect and close without a handshake.
         _ => {
             tracing::debug!(%remote, %error, "TLS handshake failed");
             return;

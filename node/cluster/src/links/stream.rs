@@ -1,4 +1,4 @@
-//! A connection's byte stream, and what is known of who is at its other end.
+//! An accepted connection's byte stream, and the identity of its peer.
 
 use super::handshake::VerifiedPeer;
 use crate::tls::PeerIdentity;
@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 pub(super) use tim_trust::links::{EXPORTER_BYTES, EXPORTER_LABEL, PeerStream};
 use tokio::net::TcpStream;
 
-/// What is known of the other end of a served connection; every request carries it as an extension.
+/// The peer of an accepted connection. Every request carries it as an extension.
 #[derive(Debug, Clone)]
 pub struct PeerConnection(Arc<Inner>);
 
@@ -29,17 +29,17 @@ impl PeerConnection {
         }))
     }
 
-    /// Whom its certificate names.
+    /// Returns the identity in the peer's certificate.
     pub fn identity(&self) -> &PeerIdentity {
         &self.0.identity
     }
 
-    /// Where it comes from.
+    /// Returns the peer's address.
     pub fn remote(&self) -> SocketAddr {
         self.0.remote
     }
 
-    /// The node, once it has proved that it holds the cluster secret.
+    /// Returns the node, once it has proved that it holds the cluster secret.
     pub fn verified(&self) -> Option<&VerifiedPeer> {
         self.0.verified.get()
     }
@@ -54,7 +54,7 @@ impl PeerConnection {
     }
 }
 
-/// As accepted; holds its place among the connections served.
+/// An accepted stream. It holds a permit of the connection limit.
 pub(super) type Accepted = PeerStream<
     tokio_rustls::server::TlsStream<TcpStream>,
     tokio::sync::OwnedSemaphorePermit,

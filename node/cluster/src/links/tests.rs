@@ -1,4 +1,4 @@
-//! Real sockets on loopback: who gets through, who does not, and what is seen of it.
+//! Tests of authentication and reconnection, over real sockets on loopback.
 
 use super::*;
 use crate::keyring::KeyRing;
@@ -168,7 +168,7 @@ async fn a_node_of_the_cluster_calls_another_over_one_link() {
         links.link(&node).await,
         Err(LinkError::Unreachable { .. })
     ));
-    // Each pause is twice as long as the one before: soon the next attempt falls into one, however busy the machine is.
+    // The backoff doubles, so an attempt soon falls within it, however busy the machine is.
     let mut is_paced = false;
     for _ in 0..10 {
         is_paced |= matches!(links.link(&node).await, Err(LinkError::Waiting { .. }));
@@ -177,7 +177,7 @@ async fn a_node_of_the_cluster_calls_another_over_one_link() {
 }
 
 #[tokio::test]
-async fn a_call_that_a_node_of_another_version_does_not_know_breaks_no_link() {
+async fn unimplemented_call_keeps_the_link_open() {
     let authority = Authority::new();
     let served = serve(authority.trust(NODE_0), 1).await;
     let (links, _members) = links(authority.trust(NODE_1), 1, served.address);
@@ -195,14 +195,14 @@ async fn a_call_that_a_node_of_another_version_does_not_know_breaks_no_link() {
 }
 
 #[tokio::test]
-async fn who_holds_another_secret_is_refused_and_may_call_nothing() {
+async fn node_with_another_secret_is_refused_on_every_call() {
     let authority = Authority::new();
     let served = serve(authority.trust(NODE_0), 1).await;
     let (links, _members) = links(authority.trust(NODE_1), 2, served.address);
     let error = links.link(&name("chat-0")).await.unwrap_err();
     assert_eq!(error.cause().code, "TIM-N102");
 
-    // Past the handshake that failed, with a certificate of the cluster: every call is refused in the same words.
+    // With a valid certificate but no successful handshake, every call gets the same refusal.
     let channel = operator_channel(&authority.trust(NODE_1), "chat", &name("chat-0"), served.address)
         .await
         .unwrap();
@@ -233,7 +233,7 @@ async fn an_operator_calls_node_control_and_nothing_else() {
     let channel = operator_channel(&operator, "chat", &name("chat-0"), served.address)
         .await
         .unwrap();
-    // The test serves no NodeControl: that it is missing is told to who may call it.
+    // The test serves no `NodeControl`. Only a caller that may use it learns that it is missing.
     let status = NodeControlClient::new(channel.clone())
         .status(control::StatusRequest {})
         .await
@@ -266,7 +266,7 @@ async fn another_cluster_gets_no_link_either_way() {
 }
 
 #[tokio::test]
-async fn an_ended_certificate_makes_no_new_link_and_breaks_none() {
+async fn expired_certificate_blocks_only_new_links() {
     let authority = Authority::new();
     let served = serve(authority.trust(NODE_0), 1).await;
     let (links_1, _members) = links(authority.trust(NODE_1), 1, served.address);
@@ -306,7 +306,7 @@ async fn a_replaced_authority_is_used_for_the_next_link() {
     client.replace(new.issue(NODE_1).material(NODE_1)).unwrap();
     assert!(
         links.standing(&name("chat-0")).is_some(),
-        "the standing link is not touched"
+        "the open link is unaffected"
     );
     let (fresh, _members) = self::links(client, 1, served.address);
     fresh.link(&name("chat-0")).await.unwrap();
@@ -314,7 +314,7 @@ async fn a_replaced_authority_is_used_for_the_next_link() {
 }
 
 #[tokio::test]
-async fn a_node_that_moved_is_tried_at_once_where_it_is_now() {
+async fn moved_node_is_dialled_at_its_new_address_without_backoff() {
     let authority = Authority::new();
     let (links, members_sender) = links(authority.trust(NODE_1), 1, "127.0.0.1:1".parse().unwrap());
     let node = name("chat-0");
@@ -325,14 +325,14 @@ async fn a_node_that_moved_is_tried_at_once_where_it_is_now() {
     members_sender.send_replace(Arc::new(Members::default()));
     assert!(
         links.link(&node).await.is_ok(),
-        "a link that stands needs no membership"
+        "an open link needs no membership"
     );
 }
 
 #[tokio::test]
-async fn nobody_waits_for_an_address_that_a_node_has_left() {
+async fn attempt_at_an_old_address_is_abandoned_when_the_node_moves() {
     let authority = Authority::new();
-    // As an address whose pod is gone: whoever connects there hears nothing.
+    // Like the address of a deleted pod, this one never responds.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (links, members_sender) = links(authority.trust(NODE_1), 1, silent.local_addr().unwrap());
     let node = name("chat-0");
@@ -350,7 +350,7 @@ async fn nobody_waits_for_an_address_that_a_node_has_left() {
 }
 
 #[test]
-fn identities_print_as_certificates_say_them() {
+fn identities_are_displayed_as_certificate_uris() {
     let identity: PeerIdentity = NODE_0.parse().unwrap();
     assert_eq!(identity.to_string(), NODE_0);
 }

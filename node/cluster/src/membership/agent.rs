@@ -1,4 +1,4 @@
-//! The shell: a UDP socket, a clock, and the task that runs the protocol.
+//! Runs the membership protocol in a task, with a UDP socket and a clock.
 
 use super::seeds::{Resolver, addresses};
 use super::tick::TickWatch;
@@ -19,56 +19,54 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
-/// How often the node looks at its own clock.
+/// The interval of the tick that detects stalls.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
-/// Seeds are tried this often even when others are known: two halves of a cluster that began apart find each other.
+/// The interval at which seeds are contacted even if other nodes are known, so that two halves of a cluster that
+/// started apart find each other.
 const SEEDS_INTERVAL: Duration = Duration::from_secs(15);
 /// Timeout of the TCP connection to a suspected member.
 const PORT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Commands and events that may wait.
+/// The capacity of the command and event queues.
 const QUEUE_MAX: usize = 64;
-/// Datagrams taken from the socket before timers get their turn.
+/// The maximum number of datagrams that are read before timers get to run.
 const DATAGRAMS_PER_TURN: usize = 64;
 /// Rejected datagrams are logged at most this often.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a member needs to take part.
+/// The configuration and resources of a gossip member.
 pub struct Gossip {
-    /// The cluster; part of what is sealed.
+    /// The cluster's ID, which every datagram authenticates.
     pub cluster_id: String,
-    /// This node.
     pub name: NodeName,
     /// Its failure zone; may be empty.
     pub zone: String,
-    /// Where others reach it.
+    /// The address at which other nodes reach this one.
     pub advertise: SocketAddr,
     /// A bound socket.
     pub socket: UdpSocket,
     /// The key ring in use; replaced when its file changes.
     pub keys: Arc<ArcSwap<KeyRing>>,
-    /// `host:port` of where others may be; names are resolved again and again.
+    /// The `host:port` of each seed. Names are resolved again for every announcement.
     pub seeds: Vec<String>,
-    /// How names are resolved.
     pub resolver: Arc<dyn Resolver>,
-    /// Times of the protocol.
     pub settings: Settings,
     /// Nodes that do not support the active level are ignored.
     pub features: FeatureGate,
 }
 
-/// What the node must react to.
+/// An event that the node must react to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipEvent {
-    /// The others hold this node for dead: give up homes and shards, then [`Membership::rejoin`].
+    /// The others have marked this node as failed. Give up homes and shards, and then call [`Membership::rejoin`].
     DeclaredDead,
-    /// Somebody gossips under a key that is not in the ring: one of the two sides holds another cluster secret. Told again
-    /// from time to time while it goes on.
+    /// A datagram was encrypted with a key that is not in the ring, so one side has a different cluster secret. The
+    /// event repeats periodically while this lasts.
     UnknownKey,
-    /// The node was stopped for this long beyond a tick: give up homes and shards, then [`Membership::rejoin`].
+    /// The node stalled for this long beyond a tick. Give up homes and shards, and then call [`Membership::rejoin`].
     LateTick(Duration),
 }
 
-/// Membership has ended; nothing was changed, and nothing will be any more.
+/// The membership task has stopped permanently. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the membership service stopped")]
 pub struct MembershipError;
@@ -79,7 +77,7 @@ enum Command {
     Leave(oneshot::Sender<()>),
 }
 
-/// A running member. Clones are the same member.
+/// A handle to a running member. Clones share it.
 #[derive(Clone)]
 pub struct Membership {
     members: watch::Receiver<Arc<Members>>,
@@ -87,15 +85,15 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Live nodes, and every change of them.
+    /// Returns a watch on the live nodes.
     pub fn members(&self) -> watch::Receiver<Arc<Members>> {
         self.members.clone()
     }
 
-    /// Says something else of this node: serving puts it into the view, draining takes it out.
+    /// Changes this node's advertised state. Serving adds it to the view, and draining removes it.
     ///
     /// # Errors
-    /// Membership has ended.
+    /// Membership has stopped.
     pub async fn set_state(&self, state: MemberState) -> Result<(), MembershipError> {
         self.commands
             .send(Command::State(state))
@@ -103,18 +101,19 @@ impl Membership {
             .map_err(|_| MembershipError)
     }
 
-    /// Comes back as a new life, in state joining, after [`MembershipEvent`]; otherwise changes nothing.
+    /// Rejoins with a new generation in the joining state. It has no effect unless a [`MembershipEvent`] has put the
+    /// node out.
     ///
     /// # Errors
-    /// Membership has ended.
+    /// Membership has stopped.
     pub async fn rejoin(&self) -> Result<Generation, MembershipError> {
         self.ask(Command::Rejoin).await
     }
 
-    /// Tells the others that this node goes, and ends.
+    /// Notifies the others that this node is leaving, and stops the member.
     ///
     /// # Errors
-    /// Membership had ended before.
+    /// Membership had already stopped.
     pub async fn leave(&self) -> Result<(), MembershipError> {
         self.ask(Command::Leave).await
     }
@@ -132,7 +131,7 @@ impl Membership {
     }
 }
 
-/// Starts a member in state joining; it ends with [`Membership::leave`], or when all handles are gone.
+/// Starts a member in the joining state. It stops at [`Membership::leave`], or when all handles are dropped.
 pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
     let generation = next_generation(unix_ms(), None, 0, rand::random());
     let identity = MemberIdentity::new(&gossip.name, generation, gossip.advertise, &gossip.zone);
@@ -143,7 +142,7 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
     let agent = Agent {
         core,
         began: Instant::now(),
-        // Not the generation: a clock that goes back must not make two lives seal alike.
+        // Use a random boot number, not the generation: a clock that goes back must not cause nonces to be reused.
         sealer: Sealer::new(&gossip.cluster_id, rand::random()),
         opener: Opener::new(&gossip.cluster_id).with_features(gossip.features.clone()),
         gossip,
@@ -188,7 +187,7 @@ impl Agent {
             let deadline = self.until_deadline();
             tokio::select! {
                 biased;
-                // First, so that whoever was stopped finds out before it believes what its old timers say.
+                // This comes first, so that a node detects a stall before it acts on its outdated timers.
                 _ = tick.tick() => {
                     if let Some(late) = watch.tick(self.now()) {
                         self.late = late;
@@ -236,13 +235,14 @@ impl Agent {
 
     fn look_for_seeds(&self, found: mpsc::Sender<Vec<SocketAddr>>) {
         let (resolver, seeds) = (self.gossip.resolver.clone(), self.gossip.seeds.clone());
-        // Beside the loop: a slow name server must not stop the protocol. One answer may wait, more are dropped.
+        // Resolve in a separate task, so that a slow name server does not block the protocol. One result can be queued,
+        // and further ones are dropped.
         tokio::spawn(async move {
             let _ = found.try_send(addresses(resolver.as_ref(), &seeds).await);
         });
     }
 
-    /// Whether the member ends with this command.
+    /// Handles a command. Returns whether the member must stop.
     async fn command(&mut self, command: Command) -> bool {
         match command {
             Command::State(state) => self.handle(Event::State(state)).await,
@@ -289,7 +289,7 @@ impl Agent {
         }
         self.last_rejection_log = Some(Instant::now());
         if rejection == Rejection::UnknownKey {
-            // Told again at the next one if the queue is full.
+            // If the queue is full, a later rejection reports it again.
             let _ = self.events.try_send(MembershipEvent::UnknownKey);
             let code = tim_catalogue::node::WRONG_CLUSTER_SECRET.code;
             tracing::warn!(code, %from, "{code}: gossip encrypted with an unknown key; check for a node from another cluster or with a different key ring");
@@ -316,7 +316,7 @@ impl Agent {
         match effect {
             Effect::Send { to, payload } => match self.sealer.seal(&self.gossip.keys.load(), &payload) {
                 Ok(datagram) => {
-                    // Unreachable, refused, full: the protocol allows for loss.
+                    // The protocol tolerates loss, so send errors are ignored.
                     if let Err(error) = transport::send_to(&self.gossip.socket, &datagram, to).await {
                         tracing::trace!(%error, %to, "gossip not sent");
                     }
@@ -353,7 +353,8 @@ impl Agent {
     }
 }
 
-/// Gossip (UDP) and peer connections (TCP) share one port number.
+/// Checks whether a member's TCP port refuses connections. Gossip (UDP) and peer connections (TCP) share one port
+/// number.
 async fn check_port(member: MemberIdentity) -> Option<Event> {
     let connecting = tokio::time::timeout(PORT_CHECK_TIMEOUT, transport::connect(member.address()));
     let error = connecting.await.ok()?.err()?;

@@ -1,12 +1,12 @@
-//! Who is alive: SWIM over sealed datagrams.
+//! Cluster membership: SWIM over encrypted datagrams.
 //!
-//! [`Core`] is the protocol without clock and socket (the state machine is `foca`'s, in `tim-gossip`); [`start`] runs it over UDP. The
-//! outcome is a stream of [`Members`]: all nodes heard of, and among them the [`View`](tim_core::view::View) of those that
-//! serve, over which everything is placed.
+//! [`Core`] is the protocol without I/O (in `tim-gossip`, built on `foca`), and [`start`] runs it over UDP. The output
+//! is a stream of [`Members`]: all live nodes, and the [`View`](tim_core::view::View) of the serving ones, on which all
+//! placement is based.
 //!
-//! A node that finds itself declared dead, or that was stopped for so long that it must have been, leaves its own view at
-//! once and says so ([`MembershipEvent`]); it comes back as a new life only when asked to ([`Membership::rejoin`]), after
-//! homes and shards were given up.
+//! A node that learns that it was declared dead, or that stalled for so long that it must have been, leaves its own
+//! view at once and emits a [`MembershipEvent`]. It rejoins with a new generation only through [`Membership::rejoin`],
+//! after giving up its homes and shards.
 
 mod agent;
 mod seeds;

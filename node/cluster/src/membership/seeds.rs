@@ -1,18 +1,18 @@
-//! Where other nodes may be.
+//! Resolves seed names to addresses.
 
 use async_trait::async_trait;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Most addresses taken from all seeds together.
+/// The maximum number of addresses from all seeds together.
 const ADDRESSES_MAX: usize = 256;
-/// How long one name may take to be resolved.
+/// The timeout for resolving one name.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Turns `host:port` into addresses.
 #[async_trait]
 pub trait Resolver: Send + Sync + 'static {
-    /// All addresses of the name just now; none when it does not resolve.
+    /// Returns the name's current addresses, or none if it does not resolve.
     async fn resolve(&self, seed: &str) -> Vec<SocketAddr>;
 }
 
@@ -38,7 +38,7 @@ impl Resolver for SystemResolver {
     }
 }
 
-/// All addresses of all seeds, each once.
+/// Returns the distinct addresses of all seeds.
 pub(super) async fn addresses(resolver: &dyn Resolver, seeds: &[String]) -> Vec<SocketAddr> {
     let found = futures::future::join_all(seeds.iter().map(|seed| resolver.resolve(seed))).await;
     let mut addresses: Vec<SocketAddr> = found.into_iter().flatten().collect();

@@ -1,12 +1,12 @@
-//! Finding out that one was stopped.
+//! Detects that this process has stalled.
 
 use std::time::Duration;
 use tim_core::time::Moment;
 
-/// Watches over a tick that should come in fixed steps.
+/// Monitors a tick that should come at fixed intervals.
 ///
-/// A process that was stopped, or a machine that was suspended, does not notice by itself; the distance between two of its
-/// own ticks tells. The clock must be one that goes on during a suspension where the system has such a one.
+/// A stopped process or suspended machine can detect that only from the gap between two of its own ticks. The clock
+/// must keep running during a suspension, where the system has such a clock.
 #[derive(Debug)]
 pub struct TickWatch {
     interval_ms: u64,
@@ -15,7 +15,7 @@ pub struct TickWatch {
 }
 
 impl TickWatch {
-    /// Ticks are expected every `interval`; one later than that by `late` or more is reported.
+    /// Expects a tick every `interval`, and reports one that is delayed by `late` or more.
     pub fn new(interval: Duration, late: Duration, now: Moment) -> Self {
         let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self {
@@ -25,7 +25,7 @@ impl TickWatch {
         }
     }
 
-    /// A tick has come; how late it is, if too late.
+    /// Records a tick. Returns its delay if that reaches the limit.
     pub fn tick(&mut self, now: Moment) -> Option<Duration> {
         let lateness = now.since_ms(self.last).saturating_sub(self.interval_ms);
         self.last = now;

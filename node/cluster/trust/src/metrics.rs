@@ -2,7 +2,6 @@
 
 use tim_telemetry::{Gauge, attribute, gauge, names};
 
-/// Certificates in use.
 pub(crate) struct CertificateMetrics {
     not_after: Gauge,
 }

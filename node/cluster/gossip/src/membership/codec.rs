@@ -1,14 +1,14 @@
-//! What goes into a datagram, checked when it comes out of one.
+//! The encoding of gossip payloads, validated when decoding.
 
 use super::identity::MemberIdentity;
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Member, Message, PostcardCodec};
 use tim_core::id::MAX_NAME_BYTES;
 
-/// Longest zone, in bytes.
+/// The maximum length of a zone, in bytes.
 pub(super) const ZONE_BYTES_MAX: usize = 64;
 
-/// Why a content is refused. It came from a holder of the secret, so it is a fault, not an attack.
+/// Why a payload is rejected. It came from a holder of the secret, so this indicates a bug rather than an attack.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CodecError {
     #[error(transparent)]
@@ -17,7 +17,7 @@ pub(super) enum CodecError {
     Member,
 }
 
-/// Postcard, and names within their bounds.
+/// The postcard codec, with length checks on names and zones.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CheckedCodec;
 

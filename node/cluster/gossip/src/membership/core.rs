@@ -1,4 +1,4 @@
-//! The protocol: events in, effects out; no clock, no socket, its randomness from a seed.
+//! The membership state machine. It has no clock or socket, and its randomness comes from a seed.
 
 use super::codec::CheckedCodec;
 use super::identity::{MemberIdentity, MemberState};
@@ -13,55 +13,50 @@ use std::time::Duration;
 use tim_core::id::Generation;
 use tim_core::time::Moment;
 
-/// What happens to a member.
+/// An input of [`Core`].
 #[derive(Debug, Clone)]
 pub enum Event {
     /// An authentic payload arrived.
     Payload(Vec<u8>),
     /// [`Core::deadline`] has passed.
     Timer,
-    /// Nodes may be at these addresses: ask them for the members.
+    /// Contact these seed addresses and request their members.
     Announce(Vec<SocketAddr>),
     /// This member's peer port refused the connection of [`Effect::CheckPort`].
     PortClosed(MemberIdentity),
-    /// Say something else of oneself.
+    /// Change this node's advertised state.
     State(MemberState),
-    /// This node was stopped for longer than others wait.
+    /// This node stalled for so long that the others may have marked it as failed.
     Stopped,
-    /// Come back as a new life; what was held has been given up.
+    /// Rejoin with a new generation, after giving up everything that the node owned.
     Rejoin(Generation),
-    /// Go for good and tell the others.
+    /// Leave the cluster permanently, and notify the other members.
     Leave,
 }
 
-/// Why a member is out.
+/// Why this node is outside the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outside {
-    /// The others hold this life for dead.
+    /// The others have marked this generation as failed.
     DeclaredDead,
-    /// It was stopped, and may be held for dead.
+    /// It stalled, and may have been marked as failed.
     Stopped,
     /// It has left.
     Left,
 }
 
-/// What the shell has to do.
+/// An action that the shell performs for [`Core`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Seal and send; losing it is allowed for.
-    Send {
-        /// Where to.
-        to: SocketAddr,
-        /// What.
-        payload: Vec<u8>,
-    },
+    /// Encrypt and send a datagram. It may be lost.
+    Send { to: SocketAddr, payload: Vec<u8> },
     /// Try a TCP connection to this suspected member: a stalled process still accepts it, a crashed one does not.
     CheckPort(MemberIdentity),
     /// [`Core::members`] has changed.
     MembersChanged,
-    /// This life has ended; nothing is heard of others until [`Event::Rejoin`].
+    /// This generation has ended. All gossip is ignored until [`Event::Rejoin`].
     Out(Outside),
-    /// A payload was not what it should be.
+    /// A payload could not be decoded or was invalid.
     Malformed,
 }
 
@@ -73,12 +68,12 @@ pub struct Core {
     crash_suspicion_ms: u64,
     outside: Option<Outside>,
     members: Members,
-    /// Something that `members` shows has changed since they were collected.
+    /// Whether `members` is out of date.
     is_stale: bool,
 }
 
 impl Core {
-    /// A member that knows nobody.
+    /// Creates a member that knows no other node.
     pub fn new(identity: MemberIdentity, settings: &Settings, seed: u64) -> Self {
         let members = Members::collect([&identity].into_iter());
         Self {
@@ -97,7 +92,7 @@ impl Core {
         }
     }
 
-    /// Live nodes as known now.
+    /// Returns the live nodes.
     pub fn members(&self) -> &Members {
         &self.members
     }
@@ -107,17 +102,17 @@ impl Core {
         self.foca.num_members() == 0
     }
 
-    /// This member as it is known to the others.
+    /// Returns the identity that this node advertises.
     pub fn identity(&self) -> &MemberIdentity {
         self.foca.identity()
     }
 
-    /// When [`Event::Timer`] is wanted next.
+    /// Returns when [`Event::Timer`] is due.
     pub fn deadline(&self) -> Option<Moment> {
         self.timers.first_key_value().map(|((moment, _), _)| *moment)
     }
 
-    /// Takes an event; effects are to be carried out in order.
+    /// Handles an event and appends its effects, which must be carried out in order.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Payload(payload) => self.payload(now, &payload, effects),
@@ -133,7 +128,7 @@ impl Core {
     }
 
     fn payload(&mut self, now: Moment, payload: &[u8], effects: &mut Vec<Effect>) {
-        // Whoever is out has nothing to say: an answer would tell the others that it lives.
+        // A node that is out must stay silent, because a response would make the others consider it alive.
         if self.outside.is_some() {
             return;
         }
@@ -147,7 +142,7 @@ impl Core {
     fn timer(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let later = self.timers.split_off(&(now, u64::MAX));
         let mut due: Vec<_> = std::mem::replace(&mut self.timers, later).into_values().collect();
-        // Overdue timers are given in the order that the protocol expects, not in that of their moments.
+        // Overdue timers are passed in the order that the protocol expects, not in the order of their deadlines.
         due.sort();
         for timer in due {
             if self.outside.is_some() && !matches!(timer, Timer::RemoveDown(_)) || self.is_refuted(&timer) {
@@ -160,7 +155,8 @@ impl Core {
         }
     }
 
-    /// The member can still refute the suspicion: a refused connection is not authenticated, and may come from a firewall.
+    /// Shortens a suspicion after a refused connection. The member can still refute it, because the refusal is not
+    /// authenticated and may come from a firewall.
     fn shorten_suspicion(&mut self, now: Moment, member: &MemberIdentity) {
         let latest = now.plus_ms(self.crash_suspicion_ms);
         let shortened: Vec<_> = self.timers.extract_if((latest, 0).., |_, timer| {
@@ -169,8 +165,8 @@ impl Core {
         self.timers.extend(shortened);
     }
 
-    /// Whether a suspected member has defended itself meanwhile. foca would leave it alive, and tell it all the same that it
-    /// is dead (2.0.0, `Timer::ChangeSuspectToDown`), so such a timer is kept from it.
+    /// Returns whether a timer belongs to a suspicion that has been refuted. foca 2.0.0 would keep the member alive but
+    /// still notify it that it is down (`Timer::ChangeSuspectToDown`), so such a timer is dropped.
     fn is_refuted(&self, timer: &Timer<MemberIdentity>) -> bool {
         let Timer::ChangeSuspectToDown {
             member_id,
@@ -209,7 +205,7 @@ impl Core {
             ..identity.clone()
         };
         if self.outside.is_some() {
-            // Said with the next life.
+            // The next generation advertises its own state.
             return;
         }
         self.become_identity(now, changed, effects);
@@ -243,7 +239,8 @@ impl Core {
         self.attempt(now, effects, |foca, runtime| {
             foca.change_identity(identity, runtime)
         });
-        // A change of identity goes to a few; asking every known member makes it known to all and brings back what was missed.
+        // foca gossips a new identity to only a few members. Announcing to every known member reaches all of them, and
+        // their responses bring missed updates.
         let others: Vec<_> = self
             .foca
             .iter_members()
@@ -317,7 +314,7 @@ impl Core {
 
 type MemberFoca = Foca<MemberIdentity, CheckedCodec, StdRng, NoCustomBroadcast>;
 
-/// Collects what foca wants done.
+/// Collects foca's outputs as effects and timers.
 struct Collector<'a> {
     now: Moment,
     effects: &'a mut Vec<Effect>,

@@ -1,17 +1,17 @@
-//! Numbers of lives: each higher than the one before, without anything on disk.
+//! Generation numbers that increase with each restart or rejoin, without any state on disk.
 
 use tim_core::id::Generation;
 
-/// Low bits that are random, so that two lives begun in one millisecond differ.
+/// The number of random low bits, so that two generations begun in the same millisecond differ.
 const RANDOM_BITS: u32 = 16;
-/// Doublings of the step after which it stays: 2^24 ms are four and a half hours.
+/// The maximum number of doublings of the step. 2^24 ms is about four and a half hours.
 const DOUBLINGS_MAX: u32 = 24;
 
-/// A number for the next life.
+/// Returns the next generation.
 ///
-/// It is the wall clock in milliseconds, then random bits. Should the clock have gone back, so that others hold a higher
-/// number of this node, they declare the new life dead at once and it tries again: each attempt without success doubles the
-/// step above the last number, which overtakes any distance in a few attempts.
+/// It consists of the wall clock in milliseconds, followed by random bits. If the clock has gone back, the others hold
+/// a higher generation for this node and declare the new one dead at once, so the node retries. Each failed attempt
+/// doubles the step above the previous number, which overtakes any distance in a few attempts.
 pub fn next_generation(unix_ms: u64, previous: Option<Generation>, attempt: u32, random: u16) -> Generation {
     let by_clock = (unix_ms << RANDOM_BITS) | u64::from(random);
     let above = previous.map_or(0, |previous| {
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_life_is_higher_whatever_the_clock_does() {
+    fn later_generation_is_higher_for_any_clock() {
         let first = next_generation(1_000_000, None, 0, 5);
         assert!(next_generation(1_000_001, Some(first), 0, 0) > first);
         assert!(next_generation(7, Some(first), 0, 0) > first);

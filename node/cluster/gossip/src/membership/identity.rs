@@ -1,43 +1,41 @@
-//! How a node is known to the others.
+//! The identity that a node advertises through gossip.
 
 use foca::Identity;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use tim_core::id::{Generation, NodeName};
 
-/// What a node says of itself.
+/// The state that a node advertises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MemberState {
-    /// Alive, not yet ready to hold anything.
+    /// Alive, but not yet ready to own homes or shards.
     Joining,
     /// In the view.
     Serving,
-    /// On its way out: holds nothing new.
+    /// Leaving the cluster; it accepts no new work.
     Draining,
 }
 
-/// One life of a node, and what it says of itself in it.
+/// One generation of a node, with its advertised state.
 ///
-/// Two identities of one name are the same node. The later one wins: first by generation, which grows with every life, then
-/// by revision, which grows with every change of state within one.
+/// Two identities with the same name are the same node, and the later one wins: first by generation, which increases
+/// with every restart or rejoin, and then by revision, which increases with every change of state within a generation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MemberIdentity {
-    /// The node; empty only where an announcement goes to an address whose node is not known yet.
+    /// The node's name. It is empty only in the destination of an announcement to a seed address.
     pub(crate) name: String,
-    /// Its life.
     pub(crate) generation: u64,
-    /// Counts changes of `state` within the life.
+    /// Counts changes of `state` within the generation.
     pub(crate) revision: u32,
-    /// What it says of itself.
     pub(crate) state: MemberState,
-    /// Where it is reached, by gossip (UDP) and peers (TCP) alike.
+    /// The address for both gossip (UDP) and peer connections (TCP).
     pub(crate) address: SocketAddr,
     /// Failure zone; may be empty.
     pub(crate) zone: String,
 }
 
 impl MemberIdentity {
-    /// The first state of a life.
+    /// Returns the initial identity of a generation.
     pub fn new(name: &NodeName, generation: Generation, address: SocketAddr, zone: &str) -> Self {
         Self {
             name: name.as_str().to_owned(),
@@ -49,22 +47,21 @@ impl MemberIdentity {
         }
     }
 
-    /// The same life in another state; only the node itself may say so of itself.
+    /// Returns the same generation in another state. Only the node itself may advertise this.
     pub fn in_state(self, state: MemberState) -> Self {
         Self { state, ..self }
     }
 
-    /// Which life of its node it is.
     pub fn generation(&self) -> Generation {
         Generation(self.generation)
     }
 
-    /// Its address for gossip and peer connections.
+    /// Returns the address for gossip and peer connections.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whoever is at that address.
+    /// Returns a wildcard identity that matches any node at this address.
     pub(crate) fn whoever(address: SocketAddr) -> Self {
         Self {
             name: String::new(),
@@ -77,10 +74,10 @@ impl MemberIdentity {
     }
 }
 
-/// A node's name as foca compares it; the empty one stands for any.
+/// A node's name as foca compares it. The empty name matches any.
 ///
-/// Only the destination of an announcement may be empty (the decoder sees to that), so the comparison never has to be
-/// transitive among members.
+/// The decoder allows an empty name only in the destination of an announcement, so the comparison is still transitive
+/// among members.
 #[derive(Debug, Clone)]
 pub struct NameOrAny(String);
 
@@ -93,7 +90,7 @@ impl PartialEq for NameOrAny {
 impl Identity for MemberIdentity {
     type Addr = NameOrAny;
 
-    /// Never by itself: a node that was declared dead gives up what it holds before it comes back.
+    /// Never renews automatically: a node that was declared dead must give up what it owns before it rejoins.
     fn renew(&self) -> Option<Self> {
         None
     }

@@ -1,4 +1,4 @@
-//! What membership gives to the rest of the node.
+//! The member list that gossip provides to the rest of the node.
 
 use super::identity::{MemberIdentity, MemberState};
 use std::collections::BTreeMap;
@@ -9,11 +9,10 @@ use tim_core::view::{NodeInfo, View};
 /// One live node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its present life.
     pub generation: Generation,
-    /// What it says of itself.
+    /// Its advertised state.
     pub state: MemberState,
-    /// Where peers reach it.
+    /// Its address for peer connections.
     pub address: SocketAddr,
     /// Failure zone; may be empty.
     pub zone: String,
@@ -58,22 +57,22 @@ impl Members {
         }
     }
 
-    /// Members as membership would show them; for tests, and for a node that is alone.
+    /// Builds a member list without gossip, for tests and for a single node.
     pub fn of(identities: &[MemberIdentity]) -> Self {
         Self::collect(identities.iter())
     }
 
-    /// Every live node by name, whatever its state.
+    /// Returns every live node by name, in any state.
     pub fn nodes(&self) -> &BTreeMap<NodeName, Member> {
         &self.nodes
     }
 
-    /// One live node.
+    /// Returns one live node.
     pub fn get(&self, name: &NodeName) -> Option<&Member> {
         self.nodes.get(name)
     }
 
-    /// Those that serve, and those on their way out.
+    /// Returns the view of serving and draining nodes.
     pub fn view(&self) -> &View {
         &self.view
     }

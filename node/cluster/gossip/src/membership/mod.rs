@@ -1,4 +1,4 @@
-//! Who is alive: SWIM (the state machine is `foca`'s), as events in and effects out.
+//! Failure detection with SWIM, as a state machine built on `foca`.
 
 mod codec;
 mod core;

@@ -1,25 +1,25 @@
-//! How fast membership works.
+//! The timing of the membership protocol.
 
 use crate::seal::PAYLOAD_BYTES_MAX;
 use foca::PeriodicParams;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-/// Others asked to probe too when a probe gets no answer, and others told each time there is news.
+/// The number of indirect probes after a probe times out, and the fan-out of each gossip round.
 const HELPERS: NonZeroUsize = nonzero(3);
-/// How often one piece of news is sent on by each node. High, since a suspected node must hear of it and its defence must
-/// come back before it is declared dead, at 30 % loss, thousands of times in a row.
+/// How often each node retransmits an update. It is high because a suspected node must receive the suspicion, and its
+/// refutation must spread, before it is declared dead. That has to succeed thousands of times in a row at 30 % loss.
 const TRANSMISSIONS: NonZeroU8 = match NonZeroU8::new(40) {
     Some(number) => number,
     None => NonZeroU8::MIN,
 };
-/// News is sent on this often while there is any; a cluster at rest sends none.
+/// The interval between gossip rounds while there are updates. A stable cluster sends none.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(100);
-/// A member asked for all members, in case news was missed.
+/// The interval at which one member is asked for its member list, in case updates were missed.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(15);
-/// Nodes held for dead are spoken to, so that a cut network heals by itself.
+/// The interval at which a failed node is contacted, so that a network partition heals by itself.
 const ANNOUNCE_TO_DOWN_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a dead node's last life is remembered.
+/// How long a failed node's last generation is remembered.
 const FORGET_AFTER: Duration = Duration::from_secs(24 * 3_600);
 
 const fn nonzero(number: usize) -> NonZeroUsize {
@@ -29,25 +29,25 @@ const fn nonzero(number: usize) -> NonZeroUsize {
     }
 }
 
-/// Times of the protocol.
+/// The protocol's intervals and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
     /// How often one other node is probed.
     pub probe_interval: Duration,
-    /// How long an answer may take before others are asked to probe too.
+    /// The timeout of a direct probe, after which indirect probes are sent.
     pub probe_timeout: Duration,
-    /// How long a suspected node may defend itself.
+    /// How long a suspected node has to refute the suspicion.
     pub suspicion: Duration,
     /// The same limit for a node whose peer port refuses connections.
     pub crash_suspicion: Duration,
-    /// A clock tick later than this means that the node was stopped.
+    /// A clock tick that is later than this means that the node stalled.
     pub late_tick: Duration,
-    /// How often seeds are tried while nobody is known.
+    /// The interval at which seeds are contacted while no other node is known.
     pub announce_interval: Duration,
 }
 
 impl Settings {
-    /// The times of the node's configuration.
+    /// Reads the settings from the node's configuration.
     pub fn from_config(config: &tim_config::Membership) -> Self {
         Self {
             probe_interval: Duration::from_millis(config.probe_interval_millis),
@@ -68,7 +68,7 @@ impl Settings {
         };
         foca::Config {
             probe_period: self.probe_interval,
-            // Must be below the period, else the protocol asserts.
+            // This must be below the period, or foca asserts.
             probe_rtt: self.probe_timeout.min(self.probe_interval / 2),
             num_indirect_probes: HELPERS,
             max_transmissions: TRANSMISSIONS,

@@ -1,4 +1,4 @@
-//! Several cores in virtual time, over a network that loses.
+//! Simulates several members in virtual time, over a lossy network.
 
 use super::core::{Core, Effect, Event, Outside};
 use super::identity::{MemberIdentity, MemberState};
@@ -16,7 +16,7 @@ const DELAY_MS: std::ops::Range<u64> = 1..10;
 pub(super) struct Node {
     pub(super) core: Core,
     pub(super) dead: bool,
-    /// Until then it runs no timer, and datagrams wait in its socket.
+    /// Until this moment it runs no timer, and datagrams wait in its socket.
     pub(super) stalled_until: Moment,
     pub(super) outs: Vec<Outside>,
 }
@@ -31,7 +31,7 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     pub(super) now: Moment,
     pub(super) loss: f64,
-    /// Pairs that do not hear each other.
+    /// Pairs of nodes that cannot reach each other.
     pub(super) cut: BTreeSet<(usize, usize)>,
     announce_at: Moment,
     wire: BTreeMap<(Moment, u64), (usize, Vec<u8>)>,
@@ -52,7 +52,7 @@ pub(super) fn identity(index: usize, generation: u64) -> MemberIdentity {
 }
 
 impl Cluster {
-    /// Nodes that have found each other and serve.
+    /// Returns a cluster whose nodes have all found each other and serve.
     pub(super) fn formed(n_nodes: usize, seed: u64) -> Self {
         let mut cluster = Self {
             nodes: Vec::new(),
@@ -136,7 +136,7 @@ impl Cluster {
         self.wire.insert((arrives, self.n_sent), (to, payload));
     }
 
-    /// Runs until the condition holds or the time is over; whether it held.
+    /// Runs until the condition holds or the time has passed. Returns whether it held.
     pub(super) fn run_until(&mut self, milliseconds: u64, condition: impl Fn(&Self) -> bool) -> bool {
         let end = self.now.plus_ms(milliseconds);
         loop {
@@ -178,7 +178,7 @@ impl Cluster {
         }
     }
 
-    /// As the shell does: whoever is alone asks the seed again.
+    /// Like the shell, makes every isolated node contact the seeds again.
     fn announce(&mut self) {
         if self.announce_at > self.now {
             return;

@@ -21,7 +21,7 @@ fn a_dead_node_is_seen_by_all_within_three_seconds() {
     }
 }
 
-/// Clusters of several sizes, at different phases of their probe cycle, whose first node stalls now.
+/// Returns clusters of several sizes, at different phases of their probe cycle, whose first node begins to stall.
 fn stalled_for(milliseconds: u64) -> impl Iterator<Item = Cluster> {
     (0..15)
         .zip([3, 5, 16].into_iter().cycle())
@@ -73,7 +73,7 @@ fn full_no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
 fn a_draining_node_leaves_the_view_and_stays_a_member() {
     let mut cluster = Cluster::formed(3, 1);
     cluster.event(0, Event::State(MemberState::Draining));
-    assert!(!cluster.sees(0, 0), "its own view at once");
+    assert!(!cluster.sees(0, 0), "it leaves its own view at once");
     assert!(cluster.run_until(3_000, |cluster| (1..3).all(|index| {
         !cluster.sees(index, 0) && cluster.nodes[index].core.members().get(&name(0)).is_some()
     })));
@@ -88,11 +88,11 @@ fn a_leaving_node_is_gone_without_suspicion() {
     assert_eq!(cluster.nodes[4].outs, [Outside::Left]);
     cluster.nodes[4].dead = true;
     let gone = cluster.run_until(1_000, |cluster| (0..4).all(|index| !cluster.sees(index, 4)));
-    assert!(gone, "faster than any failure is found");
+    assert!(gone, "faster than failure detection");
 }
 
 #[test]
-fn a_node_that_was_stopped_is_out_until_it_rejoins_as_a_new_life() {
+fn stalled_node_is_out_until_it_rejoins_with_a_new_generation() {
     let mut cluster = Cluster::formed(3, 3);
     cluster.event(2, Event::Stopped);
     assert!(!cluster.sees(2, 2));
@@ -110,7 +110,7 @@ fn a_node_that_was_stopped_is_out_until_it_rejoins_as_a_new_life() {
 }
 
 #[test]
-fn a_node_declared_dead_finds_out_and_is_out() {
+fn node_declared_dead_learns_of_it_and_leaves() {
     let mut cluster = Cluster::formed(3, 4);
     cluster.cut.extend([(0, 2), (1, 2)]);
     assert!(cluster.run_until(5_000, |cluster| !cluster.sees(0, 2) && !cluster.sees(1, 2)));
@@ -118,7 +118,7 @@ fn a_node_declared_dead_finds_out_and_is_out() {
     let told = cluster.run_until(30_000, |cluster| {
         (0..3).any(|index| !cluster.nodes[index].outs.is_empty())
     });
-    assert!(told, "somebody is told that it was declared dead");
+    assert!(told, "a node learns that it was declared dead");
     assert!(
         cluster
             .nodes
@@ -129,7 +129,7 @@ fn a_node_declared_dead_finds_out_and_is_out() {
 }
 
 #[test]
-fn a_cut_cluster_becomes_whole_again_when_those_told_rejoin() {
+fn partition_heals_when_the_ejected_nodes_rejoin() {
     let mut cluster = Cluster::formed(5, 5);
     for one in 0..2 {
         cluster.cut.extend((2..5).map(|other| (one, other)));
@@ -152,8 +152,8 @@ fn a_cut_cluster_becomes_whole_again_when_those_told_rejoin() {
 }
 
 #[test]
-fn a_member_that_has_defended_itself_is_not_told_that_it_is_dead() {
-    // Loss makes suspicions; each is defended against, and its timer runs out afterwards.
+fn member_that_refuted_a_suspicion_is_not_declared_dead() {
+    // Loss causes suspicions. Each is refuted, and its timer expires afterwards.
     let mut cluster = Cluster::formed(3, 0);
     cluster.loss = 0.3;
     cluster.run(20_000);
@@ -161,7 +161,7 @@ fn a_member_that_has_defended_itself_is_not_told_that_it_is_dead() {
 }
 
 #[test]
-fn a_restarted_node_replaces_its_former_life() {
+fn restarted_node_replaces_its_previous_generation() {
     let mut cluster = Cluster::formed(3, 6);
     cluster.nodes[1].core = Core::new(identity(1, 2), &Settings::default(), 99);
     cluster.event(1, Event::Announce(vec![address(0)]));
@@ -176,7 +176,7 @@ fn a_restarted_node_replaces_its_former_life() {
 }
 
 #[test]
-fn a_life_below_the_one_known_is_told_so_at_once() {
+fn outdated_generation_is_declared_dead_at_once() {
     let mut cluster = Cluster::formed(3, 7);
     cluster.nodes[1].core = Core::new(identity(1, 0), &Settings::default(), 99);
     cluster.event(1, Event::Announce(vec![address(0)]));
@@ -184,7 +184,7 @@ fn a_life_below_the_one_known_is_told_so_at_once() {
 }
 
 #[test]
-fn one_seed_gives_one_run() {
+fn simulation_is_deterministic() {
     let trace = || {
         let mut cluster = Cluster::formed(5, 8);
         cluster.loss = 0.2;

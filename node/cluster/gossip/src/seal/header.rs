@@ -1,13 +1,13 @@
-//! The readable part of a datagram, and the key that belongs to it.
+//! The plaintext header of a datagram, and the derivation of its key.
 
 use super::Rejection;
 use crate::keyring::{ClusterKey, KEY_TAG_BYTES, KeyTag, expand};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use tim_core::feature::FeatureLevel;
 
-/// Largest datagram: the smallest MTU of IPv6 (1,280) less its headers, so that none is ever fragmented.
+/// The largest datagram: IPv6's minimum MTU (1,280) less its headers, so that none is ever fragmented.
 pub const DATAGRAM_BYTES_MAX: usize = 1_232;
-/// What sealing adds to a payload.
+/// The bytes that encryption adds to a payload.
 pub const OVERHEAD_BYTES: usize = HEADER_BYTES + AEAD_TAG_BYTES;
 /// Largest payload.
 pub const PAYLOAD_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - OVERHEAD_BYTES;
@@ -18,7 +18,7 @@ const AEAD_TAG_BYTES: usize = 16;
 /// Position of the sender's feature level in the counter.
 pub(super) const LEVEL_SHIFT: u32 = 56;
 
-/// What stands before the ciphertext.
+/// The fields that precede the ciphertext.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) tag: KeyTag,
@@ -61,12 +61,12 @@ impl Header {
     }
 }
 
-/// Additional data: the header and whom it is for.
+/// Returns the associated data: the header and the cluster ID.
 pub(super) fn associated(header: &[u8; HEADER_BYTES], cluster_id: &str) -> Aad<Vec<u8>> {
     Aad::from([header.as_slice(), cluster_id.as_bytes()].concat())
 }
 
-/// The key of one sender's life.
+/// Derives the key for one boot of a sender.
 pub(super) fn boot_key(key: &ClusterKey, boot: u64) -> Option<LessSafeKey> {
     let bytes = expand::<32>(key.gossip(), &[b"tim gossip boot v1", &boot.to_be_bytes()])?;
     UnboundKey::new(&AES_256_GCM, bytes.as_slice())

@@ -1,4 +1,4 @@
-//! The receiver's side.
+//! Decrypts and authenticates received datagrams.
 
 use super::Rejection;
 use super::header::{HEADER_BYTES, Header, associated, boot_key};
@@ -8,10 +8,11 @@ use aws_lc_rs::aead::LessSafeKey;
 use std::collections::HashMap;
 use tim_core::feature::FeatureGate;
 
-/// Most senders' lives remembered; beyond it the one unheard for longest is forgotten. Only authentic datagrams count.
+/// The maximum number of sender boots that are tracked. The least recently heard is evicted. Only authentic datagrams
+/// add one.
 pub const BOOTS_MAX: usize = 1_024;
 
-/// Opens what others sealed, each datagram once.
+/// Decrypts datagrams and rejects replays.
 #[derive(Debug)]
 pub struct Opener {
     cluster_id: String,
@@ -28,7 +29,6 @@ struct Life {
 }
 
 impl Opener {
-    /// An opener that remembers nobody yet.
     pub fn new(cluster_id: &str) -> Self {
         Self {
             cluster_id: cluster_id.to_owned(),
@@ -44,13 +44,13 @@ impl Opener {
         Self { features, ..self }
     }
 
-    /// Gives the payload of an authentic datagram that was not seen before.
+    /// Returns the payload of an authentic datagram that has not been seen before.
     ///
     /// # Errors
-    /// Why it was not let in; nothing is remembered of it.
+    /// The reason for a rejection, which changes no state.
     pub fn open(&mut self, ring: &KeyRing, datagram: &[u8]) -> Result<Vec<u8>, Rejection> {
         let header = Header::read(datagram)?;
-        // Looked up each time: a key that has left the ring ends with it.
+        // Looked up every time, so that a key stops working as soon as it leaves the ring.
         let ring_key = ring.find(&header.tag).ok_or(Rejection::UnknownKey)?;
         if header.supported_level() < self.features.level() {
             // Authenticated first, so that only a real node is reported as too old.

@@ -1,6 +1,6 @@
-//! Which counters of a sender were seen.
+//! Replay detection over a sender's counters.
 
-/// How far behind the highest counter a datagram may come and still be told from a repeated one.
+/// How far a datagram may lag behind the highest counter and still be accepted.
 const WINDOW: u64 = 1_024;
 const WORDS: usize = (WINDOW / 64) as usize;
 
@@ -12,7 +12,7 @@ pub(super) struct ReplayWindow {
 }
 
 impl ReplayWindow {
-    /// Whether the counter was neither seen nor is too old to tell. 0 is never sent.
+    /// Returns whether the counter is unseen and not older than the window. 0 is never sent.
     pub(super) fn is_new(&self, counter: u64) -> bool {
         if counter > self.highest {
             return true;
@@ -20,7 +20,7 @@ impl ReplayWindow {
         counter != 0 && self.highest - counter < WINDOW && !self.bit(counter)
     }
 
-    /// Remembers the counter.
+    /// Records the counter as seen.
     pub(super) fn mark(&mut self, counter: u64) {
         if counter > self.highest {
             let passed = (counter - self.highest).min(WINDOW);
@@ -60,7 +60,7 @@ mod tests {
     use std::collections::HashSet;
 
     proptest! {
-        /// Against the plain definition: new is what was not seen and is not too old.
+        /// Compares the window with a model that keeps every counter.
         #[test]
         fn each_counter_is_new_once(counters in proptest::collection::vec(1_u64..5_000, 1..400)) {
             let mut window = ReplayWindow::default();
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_the_number_range_do_no_harm() {
+    fn extreme_counters_do_not_overflow() {
         let mut window = ReplayWindow::default();
         assert!(!window.is_new(0));
         window.mark(u64::MAX);

@@ -1,4 +1,4 @@
-//! The sender's side.
+//! Encrypts outgoing datagrams.
 
 use super::SealError;
 use super::header::{HEADER_BYTES, Header, LEVEL_SHIFT, PAYLOAD_BYTES_MAX, associated, boot_key};
@@ -6,7 +6,7 @@ use crate::keyring::{KeyRing, KeyTag};
 use aws_lc_rs::aead::LessSafeKey;
 use tim_core::feature::FeatureLevel;
 
-/// Seals what one life of a node sends.
+/// Encrypts the datagrams of one boot of a node.
 #[derive(Debug)]
 pub struct Sealer {
     cluster_id: String,
@@ -16,7 +16,7 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    /// A sealer for a life whose number was drawn at random; the same number must never be used for two lives.
+    /// Creates a sealer. `boot` must be random and never reused, because reuse would repeat nonces.
     pub fn new(cluster_id: &str, boot: u64) -> Self {
         Self::supporting(FeatureLevel::SUPPORTED, cluster_id, boot)
     }
@@ -30,10 +30,10 @@ impl Sealer {
         }
     }
 
-    /// Seals a payload under the ring's primary key.
+    /// Encrypts a payload with the ring's primary key.
     ///
     /// # Errors
-    /// The payload is too long; the sealer can be used further.
+    /// If the payload is too long. The sealer stays usable.
     pub fn seal(&mut self, ring: &KeyRing, payload: &[u8]) -> Result<Vec<u8>, SealError> {
         if payload.len() > PAYLOAD_BYTES_MAX {
             return Err(SealError::TooLong);

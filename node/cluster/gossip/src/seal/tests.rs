@@ -13,7 +13,7 @@ fn ring(secrets: &[u8]) -> KeyRing {
 }
 
 #[test]
-fn what_is_sealed_is_opened_once() {
+fn datagram_round_trips_and_its_replay_is_rejected() {
     let ring = ring(&[1]);
     let (mut sealer, mut opener) = (Sealer::new("chat", 7), Opener::new("chat"));
     for payload in [b"".as_slice(), b"ping", &[9; PAYLOAD_BYTES_MAX]] {
@@ -49,7 +49,7 @@ fn any_changed_byte_is_noticed() {
 }
 
 #[test]
-fn another_secret_and_another_cluster_are_told_apart() {
+fn unknown_key_and_other_cluster_are_distinguished() {
     let datagram = Sealer::new("chat", 7).seal(&ring(&[1]), b"payload").unwrap();
     assert_eq!(
         Opener::new("chat").open(&ring(&[2]), &datagram),
@@ -62,7 +62,7 @@ fn another_secret_and_another_cluster_are_told_apart() {
 }
 
 #[test]
-fn a_key_is_replaced_without_a_gap() {
+fn key_rotation_rejects_no_datagram() {
     let (old, both, both_new, new) = (ring(&[1]), ring(&[1, 2]), ring(&[2, 1]), ring(&[2]));
     let (mut sealer, mut opener) = (Sealer::new("chat", 7), Opener::new("chat"));
     for (sending, receiving) in [
@@ -79,7 +79,7 @@ fn a_key_is_replaced_without_a_gap() {
 }
 
 #[test]
-fn two_lives_never_share_a_key() {
+fn two_boots_never_share_a_key() {
     let ring = ring(&[1]);
     let one = Sealer::new("chat", 1).seal(&ring, b"same").unwrap();
     let two = Sealer::new("chat", 2).seal(&ring, b"same").unwrap();
@@ -87,7 +87,7 @@ fn two_lives_never_share_a_key() {
 }
 
 #[test]
-fn the_memory_of_lives_is_bounded_and_forgets_the_one_unheard_for_longest() {
+fn least_recently_heard_boot_is_evicted_at_the_limit() {
     let ring = ring(&[1]);
     let mut opener = Opener::new("chat");
     let first = Sealer::new("chat", 0).seal(&ring, b"x").unwrap();

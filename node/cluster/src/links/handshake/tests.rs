@@ -24,7 +24,7 @@ fn name(name: &str) -> NodeName {
 }
 
 #[test]
-fn both_prove_themselves_to_each_other() {
+fn handshake_authenticates_both_sides() {
     let (caller, server) = (
         handshaker("chat", "chat-0", &[1]),
         handshaker("chat", "chat-1", &[1]),
@@ -46,7 +46,7 @@ fn both_prove_themselves_to_each_other() {
 }
 
 #[test]
-fn a_proof_is_worth_nothing_elsewhere() {
+fn proof_is_invalid_on_another_connection() {
     let (caller, server) = (
         handshaker("chat", "chat-0", &[1]),
         handshaker("chat", "chat-1", &[1]),
@@ -71,7 +71,7 @@ fn a_proof_is_worth_nothing_elsewhere() {
     assert_eq!(
         judge(&changed, "tim://chat/node/chat-0", 9),
         Err(Refused::Secret),
-        "changed on the way"
+        "altered in transit"
     );
     let (reply, _) = server
         .judge(&request, &connection("tim://chat/node/chat-0", 9))
@@ -81,7 +81,7 @@ fn a_proof_is_worth_nothing_elsewhere() {
     };
     assert_eq!(accept("chat-1", 8), Err(Refusal::Secret));
     assert_eq!(accept("chat-2", 9), Err(Refusal::Secret));
-    // A caller's own words, thrown back, prove nothing either.
+    // The caller's own proof, reflected back, is invalid too.
     let echo = HandshakeReply {
         version: 1,
         nonce: request.nonce.clone(),
@@ -128,7 +128,7 @@ fn secret_cluster_and_version_are_compared() {
 }
 
 #[test]
-fn a_ring_that_is_being_replaced_is_understood_either_way() {
+fn handshake_succeeds_in_both_directions_during_key_rotation() {
     let (old, new) = (
         handshaker("chat", "chat-0", &[1, 2]),
         handshaker("chat", "chat-1", &[2, 1]),

@@ -4,7 +4,7 @@ use super::*;
 use crate::membership::SystemResolver;
 use base64::Engine;
 
-/// Longest wait for anything; only a failing test waits that long.
+/// The timeout of every wait. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn keys(secret: u8) -> Arc<ArcSwap<KeyRing>> {
@@ -53,7 +53,7 @@ async fn until(membership: &Membership, wished: impl Fn(&Members) -> bool) {
 }
 
 #[tokio::test]
-async fn nodes_find_each_other_and_see_who_serves_and_who_has_left() {
+async fn nodes_discover_each_other_and_track_state_changes() {
     let mut agents = Agents { seeds: Vec::new() };
     let mut running = Vec::new();
     for index in 0..3 {
@@ -80,13 +80,13 @@ async fn nodes_find_each_other_and_see_who_serves_and_who_has_left() {
 }
 
 #[tokio::test]
-async fn a_restarted_node_is_known_by_its_new_life() {
+async fn restarted_node_is_known_by_its_new_generation() {
     let mut agents = Agents { seeds: Vec::new() };
     let (one, _events) = agents.start("chat", 0, 1).await;
     let (first_life, events) = agents.start("chat", 1, 1).await;
     until(&one, |members| members.get(&name(1)).is_some()).await;
     let before = one.members().borrow().get(&name(1)).unwrap().generation;
-    // The process is gone without a word; the same node starts again, elsewhere.
+    // The process crashes, and the same node restarts at another address.
     drop((first_life, events));
     let (second_life, _events) = agents.start("chat", 1, 1).await;
     until(&one, |members| {
@@ -107,13 +107,13 @@ async fn a_restarted_node_is_known_by_its_new_life() {
 }
 
 #[tokio::test]
-async fn who_holds_another_secret_or_is_of_another_cluster_sees_nobody_and_is_not_seen() {
+async fn node_with_another_secret_or_cluster_id_stays_isolated() {
     let mut agents = Agents { seeds: Vec::new() };
     let (one, _one_events) = agents.start("chat", 0, 1).await;
     let (other_secret, _events) = agents.start("chat", 1, 2).await;
     let (other_cluster, _other_events) = agents.start("other", 2, 1).await;
     let (two, _two_events) = agents.start("chat", 3, 1).await;
-    // When those that belong together have found each other, the others have had the same chances.
+    // Once the matching nodes have found each other, the others have had as many chances to.
     for membership in [&one, &two] {
         until(membership, |members| members.nodes().len() == 2).await;
     }

@@ -19,17 +19,17 @@ use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
-/// Stands for the peer in HTTP/2 requests; it is reached and checked otherwise.
+/// A placeholder authority for HTTP/2 requests. The peer is dialled by address and verified by certificate.
 const AUTHORITY: &str = "http://peer";
 
 /// An outgoing stream; dropping it cancels its token.
 type Dialled = PeerStream<tokio_rustls::client::TlsStream<TcpStream>, DropGuard, ()>;
 
-/// A channel for the operator, or the supervisor, to one node's `NodeControl`. It does not connect again: when calls fail
-/// as unavailable, make a new one.
+/// Opens a channel from the operator or the supervisor to one node's `NodeControl`. It does not reconnect, so open a
+/// new one when calls fail as unavailable.
 ///
 /// # Errors
-/// The node cannot be reached there, or what answers is not that node of that cluster.
+/// The address is unreachable, or its peer is not that node of that cluster.
 pub async fn operator_channel(
     trust: &Trust,
     cluster_id: &str,
@@ -52,7 +52,7 @@ pub async fn operator_channel(
     }
 }
 
-/// TCP and TLS.
+/// Opens a TCP connection and completes the TLS handshake.
 pub async fn dial(
     trust: &Trust,
     expected: PeerIdentity,
@@ -73,7 +73,7 @@ pub async fn dial(
     Ok((PeerStream::new(stream, (), guard), exporter, closed))
 }
 
-/// HTTP/2 over exactly this stream: a channel that connected again by itself would skip the proof.
+/// Runs HTTP/2 over exactly this stream. A channel that reconnected by itself would skip the cluster handshake.
 pub async fn channel(stream: Dialled) -> Result<Channel, String> {
     let only = Arc::new(Mutex::new(Some(stream)));
     let connector = service_fn(move |_: Uri| {
@@ -107,7 +107,7 @@ pub fn explain(node: &NodeName, error: io::Error) -> LinkError {
     }
 }
 
-/// The error for a node that does not respond.
+/// Returns the error for a node that does not respond.
 pub fn unreachable(node: &NodeName, reason: String) -> LinkError {
     LinkError::Unreachable {
         node: node.clone(),

@@ -1,67 +1,45 @@
-//! Why there is no link.
+//! The errors of opening a link.
 
 use tim_catalogue::{Cause, node};
 use tim_core::id::NodeName;
 
-/// There is no link to that node. In every case nothing was sent to it.
+/// Why no link to a node could be opened. In every case, no request was sent.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LinkError {
-    /// Membership does not know it. Ask again when the members change.
+    /// The node is not a known member. Retry when the members change.
     #[error("node {node} is not known")]
-    Unknown {
-        /// The node.
-        node: NodeName,
-    },
-    /// It does not answer, or not in time. Ask again later; the pool paces attempts.
+    Unknown { node: NodeName },
+    /// The connection failed or timed out. Retry later; the pool applies a backoff.
     #[error("node {node} cannot be reached: {reason}")]
-    Unreachable {
-        /// The node.
-        node: NodeName,
-        /// What was observed.
-        reason: String,
-    },
-    /// The last attempt failed a moment ago; the next one is not due yet.
+    Unreachable { node: NodeName, reason: String },
+    /// The last attempt failed, and its backoff has not passed.
     #[error("node {node} was recently unreachable: {reason}")]
     Waiting {
-        /// The node.
         node: NodeName,
         /// Why the last attempt failed.
         reason: String,
     },
-    /// It does not accept our proof, or gave none: the cluster secrets differ. Stays until one of them is put right.
+    /// The node rejected this node's proof or gave no valid one, so the cluster secrets differ. This lasts until one of
+    /// them is corrected.
     #[error("node {node} has a different cluster secret")]
-    Secret {
-        /// The node.
-        node: NodeName,
-    },
-    /// What answers there has the certificate of somebody else. Stays until addresses or certificates are put right.
+    Secret { node: NodeName },
+    /// The peer at that address has another identity's certificate. This lasts until the addresses or certificates are
+    /// corrected.
     #[error("the peer at the address of node {node} has a different node or cluster identity")]
-    OtherPeer {
-        /// The node.
-        node: NodeName,
-    },
-    /// A certificate has ended: theirs, or our own.
+    OtherPeer { node: NodeName },
+    /// The peer's certificate or this node's has expired.
     #[error("the certificate of this node or of {node} has expired")]
-    Expired {
-        /// The node.
-        node: NodeName,
-    },
-    /// No protocol version in common. Stays until one of them is upgraded.
+    Expired { node: NodeName },
+    /// There is no common protocol version. This lasts until one of the nodes is upgraded.
     #[error("node {node} has no protocol version in common with this node")]
-    Version {
-        /// The node.
-        node: NodeName,
-    },
+    Version { node: NodeName },
     /// Our own certificate cannot be used.
     #[error("own certificate: {reason}")]
-    OwnCertificate {
-        /// Why.
-        reason: String,
-    },
+    OwnCertificate { reason: String },
 }
 
 impl LinkError {
-    /// The catalogue's entry.
+    /// Returns the entry in the error catalogue.
     pub fn cause(&self) -> &'static Cause {
         match self {
             Self::Unknown { .. } | Self::Unreachable { .. } | Self::Waiting { .. } => &node::NODE_UNREACHABLE,
@@ -75,7 +53,7 @@ impl LinkError {
 }
 
 impl From<LinkError> for tonic::Status {
-    /// As a failed call: unavailable, so that whoever retries calls does so.
+    /// Maps every link error to `Unavailable`, so that callers retry.
     fn from(error: LinkError) -> Self {
         Self::unavailable(error.to_string())
     }

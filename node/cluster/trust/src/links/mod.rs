@@ -10,18 +10,18 @@ pub use stream::PeerStream;
 
 use std::time::Duration;
 
-/// Calls of one connection that may be under way.
+/// The maximum number of concurrent calls per connection.
 pub const CALLS_PER_CONNECTION_MAX: usize = 1_024;
-/// How long connecting, with both handshakes, may take.
+/// The timeout for connecting, including the TLS and cluster handshakes.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a call may take to its first answer.
+/// The timeout for a call's first response.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection at rest is asked for a sign of life this often,
+/// The interval between pings on an idle connection.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// and ends when none comes within this time.
+/// A connection is closed if a ping gets no response within this time.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Label under which both ends derive a value that no other connection has (RFC 9266 names such uses).
+/// The TLS exporter label from which both ends derive a channel binding (compare RFC 9266).
 pub const EXPORTER_LABEL: &[u8] = b"EXPORTER-tim-link-v1";
-/// Bytes of that value.
+/// The length of the exported value.
 pub const EXPORTER_BYTES: usize = 32;

@@ -12,7 +12,7 @@ pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-/// PEM texts of one party.
+/// The PEM texts of one party.
 pub struct Issued {
     pub roots: String,
     pub chain: String,

@@ -1,4 +1,4 @@
-//! Whom a certificate is for.
+//! The identity in a certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,45 +12,39 @@ const SCHEME: &str = "tim://";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerIdentity {
     /// `tim://CLUSTER/node/NAME`
-    Node {
-        /// Its cluster.
-        cluster_id: String,
-        /// Its name.
-        name: NodeName,
-    },
+    Node { cluster_id: String, name: NodeName },
     /// `tim://CLUSTER/operator`: the operator, or the supervisor on a laptop.
     Operator {
-        /// The cluster it may operate with this certificate.
+        /// The cluster that this certificate may operate.
         cluster_id: String,
     },
 }
 
-/// Why a certificate names nobody. It stays so.
+/// Why a certificate has no valid identity. The error is permanent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// Not a certificate.
     #[error("not an X.509 certificate")]
     NotACertificate,
-    /// It has no URI of ours, or more than one.
+    /// It has no `tim://` URI, or more than one.
     #[error("the certificate must have exactly one tim:// name")]
     NotOne,
-    /// The URI is of no known form.
+    /// The URI has an unknown form.
     #[error("\"{0}\" is neither tim://CLUSTER/node/NAME nor tim://CLUSTER/operator")]
     Form(String),
 }
 
 impl PeerIdentity {
-    /// The cluster that the certificate is for.
     pub fn cluster_id(&self) -> &str {
         match self {
             Self::Node { cluster_id, .. } | Self::Operator { cluster_id } => cluster_id,
         }
     }
 
-    /// Reads the identity out of a DER certificate.
+    /// Reads the identity from a DER certificate.
     ///
     /// # Errors
-    /// It is none, or has not exactly one name of ours.
+    /// The bytes are not a certificate, or it does not have exactly one valid `tim://` URI.
     pub fn of_certificate(der: &[u8]) -> Result<Self, IdentityError> {
         let (_, certificate) = parse_x509_certificate(der).map_err(|_| IdentityError::NotACertificate)?;
         let names = certificate
@@ -106,14 +100,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_written() {
+    fn identity_uris_round_trip() {
         for uri in ["tim://chat-eu/node/chat-0", "tim://chat-eu/operator"] {
             assert_eq!(uri.parse::<PeerIdentity>().unwrap().to_string(), uri);
         }
     }
 
     #[test]
-    fn what_is_almost_a_name_is_none() {
+    fn malformed_identity_uri_is_rejected() {
         for uri in [
             "tim://",
             "tim:///operator",

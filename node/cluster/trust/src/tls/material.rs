@@ -12,38 +12,32 @@ use tim_catalogue::{Cause, node};
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
 
-/// Why certificate, key and roots cannot be used. What was in use before stays in use; heals when the files do.
+/// Why a certificate, key and roots cannot be used. The previous ones stay in use, and correcting the files clears the
+/// error.
 #[derive(Debug, thiserror::Error)]
 pub enum MaterialError {
     /// A file cannot be read.
     #[error("{path}: {source}")]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
+    Unreadable { path: PathBuf, source: std::io::Error },
     /// A part is not PEM of the expected kind.
     #[error("{part} is not valid PEM")]
     Pem {
-        /// Which part.
+        /// The name of that part.
         part: &'static str,
     },
-    /// Key and certificate do not belong together, or one of them is of an unknown kind.
+    /// The key does not match the certificate, or one of them has an unsupported type.
     #[error("the key does not match the certificate: {0}")]
     Pair(rustls::Error),
     /// The root certificates cannot be used.
     #[error("the certificate authority cannot be used: {0}")]
     Roots(rustls::Error),
-    /// The certificate names nobody.
+    /// The certificate has no valid identity.
     #[error(transparent)]
     Name(#[from] IdentityError),
-    /// The certificate is somebody else's.
+    /// The certificate has another identity than the expected one.
     #[error("the certificate is for {found}, not for {expected}")]
     OtherName {
-        /// Whom it should name.
         expected: Box<PeerIdentity>,
-        /// Whom it names.
         found: Box<PeerIdentity>,
     },
     /// The TLS library refused the combination.
@@ -52,7 +46,7 @@ pub enum MaterialError {
 }
 
 impl MaterialError {
-    /// The catalogue's entry.
+    /// Returns the entry in the error catalogue.
     pub fn cause(&self) -> &'static Cause {
         match self {
             Self::OtherName { expected, found } if expected.cluster_id() != found.cluster_id() => {
@@ -63,7 +57,7 @@ impl MaterialError {
     }
 }
 
-/// One party's certificate with its key, and whom it trusts.
+/// One party's certificate and key, and the roots that it trusts.
 #[derive(Debug, Clone)]
 pub struct Material {
     pub(super) roots: Arc<RootCertStore>,
@@ -73,10 +67,10 @@ pub struct Material {
 }
 
 impl Material {
-    /// Reads `ca.crt`, `STEM.crt` and `STEM.key` from a folder.
+    /// Reads `ca.crt`, `STEM.crt` and `STEM.key` from a directory.
     ///
     /// # Errors
-    /// Says what is wrong with which of them.
+    /// A file is unreadable or invalid. The error names it.
     pub fn load(directory: &Path, stem: &str, expected: &PeerIdentity) -> Result<Self, MaterialError> {
         let read = |name: String| {
             let path = directory.join(name);
@@ -87,12 +81,12 @@ impl Material {
         Self::from_pem(&roots, &chain, &key, expected)
     }
 
-    /// Checks PEM texts: they are readable, belong together, and name the expected party.
+    /// Parses PEM texts, and checks that they match each other and the expected identity.
     ///
-    /// A certificate that has ended is accepted: the links that stand need none, and the peers refuse it by themselves.
+    /// An expired certificate is accepted: open links do not need it, and peers reject it themselves.
     ///
     /// # Errors
-    /// Says what is wrong with which of them.
+    /// A part is invalid. The error names it.
     pub fn from_pem(
         roots: &[u8],
         chain: &[u8],
@@ -124,18 +118,18 @@ impl Material {
         })
     }
 
-    /// Whom the certificate names.
+    /// Returns the identity in the certificate.
     pub fn identity(&self) -> &PeerIdentity {
         &self.identity
     }
 
-    /// When the certificate ends, in seconds since 1970.
+    /// Returns the certificate's expiry in Unix seconds.
     pub fn not_after(&self) -> i64 {
         self.not_after
     }
 }
 
-/// The one provider of the whole program; given explicitly, so that nothing depends on a process-wide default.
+/// Returns the program's crypto provider. It is passed explicitly, so that nothing depends on a process-wide default.
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

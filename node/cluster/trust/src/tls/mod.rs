@@ -1,12 +1,12 @@
 //! Mutual TLS 1.3 between nodes, and from the operator to a node.
 //!
-//! A certificate names cluster and role in a URI ([`PeerIdentity`]); both sides check chain and name inside the TLS
-//! handshake, so that a process of another cluster gets no further. [`Trust`] holds certificate, key and roots together and
-//! replaces all three at once when their files change; links that stand are not touched, whatever happens to the files.
-//! Nothing is resumed: every connection proves anew who it is.
+//! A certificate names its cluster and role in a URI ([`PeerIdentity`]). Both sides check the chain and that name
+//! during the TLS handshake, which stops a process of another cluster. [`Trust`] holds the certificate, key and roots,
+//! and replaces all three atomically when their files change. Open links are unaffected by such changes. Session
+//! resumption is disabled, so every connection authenticates in full.
 //!
-//! Clients and people have no certificate, and browsers do not know the cluster's authority: for them a listener may have a
-//! [`ServerCertificate`] that somebody else has issued.
+//! Clients and administrators have no certificate, and browsers do not trust the cluster's authority. For them, a
+//! listener can present a [`ServerCertificate`] from another issuer.
 
 mod identity;
 mod material;

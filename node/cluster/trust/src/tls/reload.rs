@@ -1,7 +1,7 @@
-//! Looking at files again and again.
+//! Reloads certificates and the key ring when their files change.
 //!
-//! Polling, not notification: a mounted Secret is exchanged as a symbolic link that watchers of files do not see. Files are
-//! written one after the other, so a pair that does not fit is normal for a moment: what is in use stays until all fit.
+//! It polls, because Kubernetes updates a mounted Secret by swapping a symbolic link, which file watchers miss. Files
+//! are written one at a time, so a brief mismatch is normal: the previous material stays in use until all files match.
 
 use super::identity::PeerIdentity;
 use super::material::{Material, MaterialError};
@@ -15,20 +15,19 @@ use tim_catalogue::node;
 use tim_gossip::keyring::{KeyRing, KeyRingError};
 use tokio_util::sync::CancellationToken;
 
-/// Where trust comes from.
+/// The files that hold the certificates and the key ring.
 #[derive(Debug, Clone)]
 pub struct TrustFiles {
-    /// Folder with `ca.crt`, `STEM.crt`, `STEM.key`.
+    /// The directory with `ca.crt`, `STEM.crt` and `STEM.key`.
     pub tls_directory: PathBuf,
-    /// Names the certificate and key.
+    /// The file stem of the certificate and key.
     pub stem: String,
-    /// Whom the certificate must name.
+    /// The identity that the certificate must have.
     pub identity: PeerIdentity,
-    /// The key ring.
     pub keyring_file: PathBuf,
 }
 
-/// Why trust cannot be begun with. Nothing was started; heals when the files do.
+/// Why the files cannot be loaded at startup. Nothing was started, and correcting the files clears the error.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustFilesError {
     /// Certificate, key or roots.
@@ -40,7 +39,7 @@ pub enum TrustFilesError {
 }
 
 impl TrustFilesError {
-    /// The catalogue's entry.
+    /// Returns the entry in the error catalogue.
     pub fn cause(&self) -> &'static tim_catalogue::Cause {
         match self {
             Self::Material(error) => error.cause(),
@@ -49,18 +48,18 @@ impl TrustFilesError {
     }
 }
 
-/// What one look at the files has found.
+/// The result of one check of the files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Looked {
     /// Certificate, key or roots were replaced.
     pub material_replaced: bool,
     /// The key ring was replaced.
     pub keys_replaced: bool,
-    /// Something there cannot be used; what was in use stays.
+    /// A file is unusable, so the previous contents stay in use.
     pub failed: bool,
 }
 
-/// Trust from files, kept up to date.
+/// Keeps [`Trust`] and the key ring up to date with their files.
 pub struct TrustReloader {
     files: TrustFiles,
     trust: Trust,
@@ -75,7 +74,7 @@ impl TrustReloader {
     /// Reads the files for the first time.
     ///
     /// # Errors
-    /// What cannot be used, and why.
+    /// A file is unreadable or invalid.
     pub fn load(files: TrustFiles) -> Result<Self, TrustFilesError> {
         let seen = fingerprint(&files);
         let trust = Trust::new(Material::load(
@@ -95,17 +94,17 @@ impl TrustReloader {
         Ok(reloader)
     }
 
-    /// Certificate, key and roots, as they are in use.
+    /// Returns a handle to the current certificate, key and roots.
     pub fn trust(&self) -> Trust {
         self.trust.clone()
     }
 
-    /// The key ring, as it is in use.
+    /// Returns a handle to the current key ring.
     pub fn keys(&self) -> Arc<ArcSwap<KeyRing>> {
         self.keys.clone()
     }
 
-    /// Looks at the files once.
+    /// Checks the files once, and reloads them if they have changed.
     pub fn look(&mut self) -> Looked {
         self.say_expiry();
         let now = fingerprint(&self.files);
@@ -134,13 +133,13 @@ impl TrustReloader {
                 tracing::warn!(code, %error, "{code}: cannot load the new key ring; keeping the previous one");
             }
         }
-        // Remembered although it failed: the same content is not complained of twice.
+        // Record the fingerprint even after a failure, so that the same content is logged only once.
         self.seen = Some(now);
         self.say_expiry();
         looked
     }
 
-    /// Once per certificate: that it has ended.
+    /// Logs an expired certificate, once per certificate.
     fn say_expiry(&mut self) {
         let status = self.trust.status();
         if status.expired && self.expiry_said_for != Some(status.not_after) {
@@ -156,7 +155,7 @@ impl TrustReloader {
     }
 }
 
-/// Looks at the files at every interval until cancelled.
+/// Spawns a task that checks the files at every interval until it is cancelled.
 pub fn watch_files(mut reloader: TrustReloader, interval: Duration, cancelled: CancellationToken) {
     tokio::spawn(async move {
         loop {
@@ -170,14 +169,14 @@ pub fn watch_files(mut reloader: TrustReloader, interval: Duration, cancelled: C
             });
             match looked.await {
                 Ok(returned) => reloader = returned,
-                // The runtime ends.
+                // The runtime is shutting down.
                 Err(_) => return,
             }
         }
     });
 }
 
-/// Of everything that is read; a missing file counts as empty.
+/// Hashes all the files. A missing file counts as empty.
 fn fingerprint(files: &TrustFiles) -> Fingerprint {
     let mut context = digest::Context::new(&digest::SHA256);
     let certificate = [

@@ -1,4 +1,4 @@
-//! A certificate of somebody else's authority, with its key: what a listener shows to those who know nothing of the
+//! A certificate from an external authority, with its key. A listener presents it to clients that do not trust the
 //! cluster's own authority, such as browsers.
 
 use super::material::provider;
@@ -14,63 +14,45 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use zeroize::Zeroizing;
 
-/// Why a certificate cannot be shown to anybody. Heals when what the message names is replaced.
+/// Why a certificate cannot be served. Replacing the file that the message names clears the error.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerCertificateError {
     /// A file cannot be read.
     #[error("{}: {source}", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
+    Unreadable { path: PathBuf, source: std::io::Error },
     /// There is no certificate.
     #[error("{0} contains no PEM certificate")]
     NoCertificate(String),
     /// There is no key that can be used without a password.
     #[error("{0} contains no unencrypted PEM private key")]
     NoKey(String),
-    /// Certificate and key do not belong together.
+    /// The key does not match the certificate.
     #[error(
         "the key in {key} does not match the first certificate in {certificate}, which must be the server certificate"
     )]
     OtherKey {
-        /// Where the certificate is.
+        /// The certificate's location.
         certificate: String,
-        /// Where the key is.
+        /// The key's location.
         key: String,
     },
-    /// The TLS library does not take them.
+    /// The TLS library rejects them.
     #[error("{certificate} and {key} cannot be used: {source}")]
     Refused {
-        /// Where the certificate is.
         certificate: String,
-        /// Where the key is.
         key: String,
-        /// What the library said.
         source: Error,
     },
-    /// It has ended.
+    /// The certificate has expired.
     #[error("the certificate in {certificate} expired on {at}")]
-    Ended {
-        /// Where the certificate is.
-        certificate: String,
-        /// When.
-        at: String,
-    },
-    /// It has not begun.
+    Ended { certificate: String, at: String },
+    /// The certificate is not valid yet.
     #[error("the certificate in {certificate} is not valid until {at}")]
-    NotBegun {
-        /// Where the certificate is.
-        certificate: String,
-        /// When.
-        at: String,
-    },
+    NotBegun { certificate: String, at: String },
 }
 
 impl ServerCertificateError {
-    /// The catalogue's entry.
+    /// Returns the entry in the error catalogue.
     pub fn cause(&self) -> &'static Cause {
         match self {
             Self::Ended { .. } => &node::LISTENER_CERTIFICATE_EXPIRED,
@@ -79,10 +61,10 @@ impl ServerCertificateError {
     }
 }
 
-/// Where a text was read, for messages, and the text.
+/// A PEM text's location, for error messages, and its contents.
 pub type Named<'a> = (&'a str, &'a [u8]);
 
-/// A certificate with the chain to its authority and its key; they belong together.
+/// A certificate chain with its matching key.
 #[derive(Debug, Clone)]
 pub struct ServerCertificate {
     pub(super) certified: Arc<CertifiedKey>,
@@ -93,10 +75,10 @@ pub struct ServerCertificate {
 }
 
 impl ServerCertificate {
-    /// Reads certificate and key from files.
+    /// Reads the certificate and key from files.
     ///
     /// # Errors
-    /// What is wrong with which of them.
+    /// A file is unreadable or invalid. The error names it.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, ServerCertificateError> {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|source| ServerCertificateError::Unreadable {
@@ -109,10 +91,11 @@ impl ServerCertificate {
         Self::from_pem((&certificate, &chain), (&key, &secret))
     }
 
-    /// Takes PEM texts that belong together. Times are not looked at: see [`ServerCertificate::check_time`].
+    /// Parses a matching certificate and key. It does not check the validity period; see
+    /// [`ServerCertificate::check_time`].
     ///
     /// # Errors
-    /// What is wrong with which of them.
+    /// A part is invalid. The error names it.
     pub fn from_pem(certificate: Named<'_>, key: Named<'_>) -> Result<Self, ServerCertificateError> {
         let ((place, chain), (key_place, key)) = (certificate, key);
         let none = || ServerCertificateError::NoCertificate(place.to_owned());
@@ -145,10 +128,10 @@ impl ServerCertificate {
         })
     }
 
-    /// Whether clients take it at that time, in seconds since 1970.
+    /// Checks that the certificate is valid at `now`, in Unix seconds.
     ///
     /// # Errors
-    /// It has ended, or not begun.
+    /// It has expired or is not valid yet.
     pub fn check_time(&self, now: i64) -> Result<(), ServerCertificateError> {
         let certificate = self.place.clone();
         if now >= self.not_after() {
@@ -162,22 +145,22 @@ impl ServerCertificate {
         Ok(())
     }
 
-    /// The first name that it is for; empty where it names none.
+    /// Returns the certificate's first DNS name, or an empty string if it has none.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// When it begins, in seconds since 1970.
+    /// Returns the start of the validity period in Unix seconds.
     pub fn not_before(&self) -> i64 {
         self.not_before.timestamp()
     }
 
-    /// When it ends, in seconds since 1970.
+    /// Returns the expiry in Unix seconds.
     pub fn not_after(&self) -> i64 {
         self.not_after.timestamp()
     }
 
-    /// Whether clients are shown the same by both.
+    /// Returns whether both have the same certificate chain.
     pub fn is_same(&self, other: &Self) -> bool {
         self.certified.cert == other.certified.cert
     }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const NODE_0: &str = "tim://chat/node/chat-0";
 const NODE_1: &str = "tim://chat/node/chat-1";
 
-/// Both ends over a pipe: what each side says to the connection.
+/// Runs a TLS handshake over an in-memory pipe, and returns each side's result.
 async fn meet(server: &Trust, client: &Trust, expected: &str) -> (Result<(), String>, Result<(), String>) {
     let (near, far) = tokio::io::duplex(1 << 16);
     let acceptor = tokio_rustls::TlsAcceptor::from(server.server_config());
@@ -40,14 +40,14 @@ async fn meet(server: &Trust, client: &Trust, expected: &str) -> (Result<(), Str
 }
 
 #[tokio::test]
-async fn two_nodes_of_one_cluster_meet() {
+async fn nodes_of_one_cluster_complete_the_handshake() {
     let authority = Authority::new();
     let (server, client) = (authority.trust(NODE_0), authority.trust(NODE_1));
     assert_eq!(meet(&server, &client, NODE_0).await, (Ok(()), Ok(())));
 }
 
 #[tokio::test]
-async fn nothing_is_said_to_who_is_of_another_cluster_or_authority() {
+async fn peer_of_another_cluster_or_authority_is_refused() {
     let authority = Authority::new();
     let server = authority.trust(NODE_0);
     for stranger in [
@@ -61,7 +61,7 @@ async fn nothing_is_said_to_who_is_of_another_cluster_or_authority() {
 }
 
 #[tokio::test]
-async fn a_node_is_refused_by_who_expects_another_one() {
+async fn client_refuses_an_unexpected_node() {
     let authority = Authority::new();
     let (server, client) = (authority.trust(NODE_0), authority.trust(NODE_1));
     for expected in [NODE_1, "tim://chat/operator", "tim://other/node/chat-0"] {
@@ -70,7 +70,7 @@ async fn a_node_is_refused_by_who_expects_another_one() {
 }
 
 #[tokio::test]
-async fn who_has_an_ended_certificate_is_refused_on_either_side() {
+async fn expired_certificate_is_refused_on_either_side() {
     let authority = Authority::new();
     let expired = Trust::new(authority.issue_expired(NODE_1).material(NODE_1)).unwrap();
     assert!(expired.status().expired);
@@ -93,7 +93,7 @@ async fn who_has_an_ended_certificate_is_refused_on_either_side() {
 }
 
 #[test]
-fn parts_that_do_not_fit_are_refused_with_their_code() {
+fn mismatched_material_is_refused_with_its_error_code() {
     let authority = Authority::new();
     let (one, two) = (authority.issue(NODE_0), authority.issue(NODE_0));
     let check = |chain: &str, key: &str, uri: &str| {
@@ -157,7 +157,11 @@ async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
         ..Looked::default()
     };
     assert_eq!(reloader.look(), failed);
-    assert_eq!(reloader.look(), Looked::default(), "not complained of twice");
+    assert_eq!(
+        reloader.look(),
+        Looked::default(),
+        "the same failure is reported once"
+    );
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
     assert_eq!(keys.load().primary().id(), "k1");
 
@@ -172,7 +176,7 @@ async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
     assert_eq!(keys.load().primary().id(), "k2");
 }
 
-/// A certificate as others issue it: for a name, whoever asks.
+/// Returns a certificate and key for a DNS name, as an external authority would issue them.
 fn issued(name: &str, ends_in: i32) -> (String, String) {
     let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.not_before = rcgen::date_time_ymd(2020, 1, 1);
@@ -182,7 +186,7 @@ fn issued(name: &str, ends_in: i32) -> (String, String) {
 }
 
 #[test]
-fn what_is_wrong_with_an_issued_certificate_is_told_with_its_place() {
+fn server_certificate_errors_name_their_file() {
     let (certificate, key) = issued("chat.example.com", 2021);
     let (_, other_key) = issued("chat.example.com", 2021);
     let read = |certificate: &str, key: &str| {
@@ -206,7 +210,7 @@ fn what_is_wrong_with_an_issued_certificate_is_told_with_its_place() {
     assert_eq!(early.cause().code, "TIM-N131");
 }
 
-/// Takes every certificate, to see which one is shown.
+/// A verifier that accepts every certificate, to see which one is presented.
 #[derive(Debug)]
 struct Curious;
 
@@ -247,7 +251,7 @@ impl rustls::client::danger::ServerCertVerifier for Curious {
 }
 
 #[tokio::test]
-async fn everybody_is_shown_the_issued_certificate_but_who_asks_for_the_node() {
+async fn issued_certificate_is_served_unless_sni_names_the_node() {
     let (certificate, key) = issued("chat.example.com", 2021);
     let issued = ServerCertificate::from_pem(("c", certificate.as_bytes()), ("k", key.as_bytes())).unwrap();
     let node = Authority::new().trust(NODE_0);

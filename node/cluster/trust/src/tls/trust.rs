@@ -1,4 +1,4 @@
-//! What is in use just now, and its replacement.
+//! The current TLS material, and its replacement at runtime.
 
 use super::identity::PeerIdentity;
 use super::material::{Material, MaterialError, provider};
@@ -26,26 +26,25 @@ pub struct Trust {
 struct Current {
     material: Material,
     server: Arc<ServerConfig>,
-    /// For those who have no certificate: clients and people.
+    /// The configuration for clients and administrators, who have no certificate.
     public: Arc<ServerConfig>,
 }
 
-/// How the certificate in use stands.
+/// The status of the current certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustStatus {
-    /// Whom it names.
     pub identity: PeerIdentity,
-    /// When it ends, in seconds since 1970.
+    /// The expiry in Unix seconds.
     pub not_after: i64,
-    /// It has ended: links that stand stay, new ones fail.
+    /// Whether it has expired. Open links then stay, and new ones fail.
     pub expired: bool,
 }
 
 impl Trust {
-    /// Begins with this material.
+    /// Creates the TLS configurations from this material.
     ///
     /// # Errors
-    /// The TLS library refuses it.
+    /// The TLS library rejects it.
     pub fn new(material: Material) -> Result<Self, MaterialError> {
         let metrics = Arc::new(CertificateMetrics::default());
         metrics.not_after(material.not_after());
@@ -55,10 +54,10 @@ impl Trust {
         })
     }
 
-    /// Uses this material for every connection from now on.
+    /// Uses this material for all new connections.
     ///
     /// # Errors
-    /// The TLS library refuses it; the former stays in use.
+    /// The TLS library rejects it. The previous material stays in use.
     pub fn replace(&self, material: Material) -> Result<(), MaterialError> {
         let not_after = material.not_after();
         self.current.store(Arc::new(Current::build(material)?));
@@ -66,7 +65,7 @@ impl Trust {
         Ok(())
     }
 
-    /// How the certificate in use stands now.
+    /// Returns the status of the current certificate.
     pub fn status(&self) -> TrustStatus {
         let current = self.current.load();
         let now = SystemTime::now()
@@ -79,21 +78,23 @@ impl Trust {
         }
     }
 
-    /// For one accepted connection.
+    /// Returns the mutual TLS configuration for one accepted connection.
     pub fn server_config(&self) -> Arc<ServerConfig> {
         self.current.load().server.clone()
     }
 
-    /// For one accepted connection of a client or a person, who has no certificate: HTTP/1.1 over TLS 1.2 or newer.
+    /// Returns the configuration for one accepted connection without a client certificate: HTTP/1.1 over TLS 1.2 or
+    /// newer.
     pub fn public_server_config(&self) -> Arc<ServerConfig> {
         self.current.load().public.clone()
     }
 
-    /// As [`Trust::public_server_config`], with a certificate that somebody else has issued. Whoever asks for the node by
-    /// its own name (Server Name Indication) still gets the node's own certificate: that is how the node's tools know it.
+    /// Like [`Trust::public_server_config`], with a certificate from an external authority. A client that requests the
+    /// node's own name (Server Name Indication) still gets the node's certificate, which is how the node's tools verify
+    /// it.
     ///
     /// # Errors
-    /// The TLS library refuses the combination.
+    /// The TLS library rejects the combination.
     pub fn server_config_with(&self, certificate: &ServerCertificate) -> Result<ServerConfig, MaterialError> {
         public_config(Arc::new(ByName {
             issued: certificate.certified.clone(),
@@ -101,22 +102,22 @@ impl Trust {
         }))
     }
 
-    /// For one connection to that party.
+    /// Returns the configuration for one connection to the `expected` peer.
     ///
     /// # Errors
-    /// The TLS library refuses the combination; it would have refused at [`Trust::replace`] already.
+    /// The TLS library rejects the combination, in which case [`Trust::replace`] would already have failed.
     pub fn client_config(&self, expected: PeerIdentity) -> Result<ClientConfig, MaterialError> {
         let material = &self.current.load().material;
         let verifier = ExpectedPeerVerifier::new(material.roots.clone(), expected);
         let mut config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| MaterialError::Tls(error.to_string()))?
-            .dangerous() // rustls' word for a verifier of one's own; ours checks the chain and the exact name
+            .dangerous() // Needed for any custom verifier. This one checks the chain and the exact identity.
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(material.certified.clone())));
         config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
         config.resumption = Resumption::disabled();
-        // The name in the hello would only tell a listener who talks to whom.
+        // SNI is not needed, and would show an eavesdropper which nodes communicate.
         config.enable_sni = false;
         Ok(config)
     }
@@ -147,7 +148,7 @@ impl Current {
     }
 }
 
-/// TLS for those who have no certificate.
+/// Builds a TLS configuration without client authentication.
 fn public_config(certificates: Arc<dyn ResolvesServerCert>) -> Result<ServerConfig, MaterialError> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
@@ -158,7 +159,7 @@ fn public_config(certificates: Arc<dyn ResolvesServerCert>) -> Result<ServerConf
     Ok(config)
 }
 
-/// The node's own certificate for those who ask for the node, the other one for everybody else.
+/// Selects the node's own certificate if SNI names the node, and the externally issued one otherwise.
 struct ByName {
     issued: Arc<CertifiedKey>,
     node: Trust,

@@ -1,4 +1,4 @@
-//! Checking the other side within the TLS handshake.
+//! Verifies the peer's certificate during the TLS handshake.
 
 use super::identity::PeerIdentity;
 use super::material::provider;
@@ -14,7 +14,7 @@ use rustls::{
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::sync::Arc;
 
-/// A connecting party must have a certificate of this cluster, of whatever role.
+/// Accepts a client with a certificate of this cluster, in any role.
 #[derive(Debug)]
 pub(super) struct ClusterVerifier {
     pub(super) chain: Arc<dyn ClientCertVerifier>,
@@ -23,7 +23,7 @@ pub(super) struct ClusterVerifier {
 
 impl ClientCertVerifier for ClusterVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Nobody needs to be told whom this cluster trusts.
+        // Do not reveal which authorities this cluster trusts.
         &[]
     }
 
@@ -65,7 +65,7 @@ impl ClientCertVerifier for ClusterVerifier {
     }
 }
 
-/// The party connected to must be exactly the expected one; the address it was reached at does not matter.
+/// Accepts only a server with exactly the expected identity, whatever its address.
 #[derive(Debug)]
 pub(super) struct ExpectedPeerVerifier {
     roots: Arc<RootCertStore>,
