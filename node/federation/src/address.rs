@@ -18,14 +18,14 @@ const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 pub struct Address(pub [u8; 32]);
 
 impl Address {
-    /// Returns the account that the address is on every cluster.
+    /// Returns the address's account ID, which is the same on every cluster.
     #[must_use]
     #[expect(clippy::expect_used, reason = "56 bytes are a valid name")]
     pub fn account(&self) -> AccountId {
         AccountId::new(self.to_string()).expect("a valid name")
     }
 
-    /// Returns the address that an account is, or `None` for a local account.
+    /// Returns the address of an account, or `None` for a local account.
     #[must_use]
     pub fn of(account: &AccountId) -> Option<Self> {
         account.as_str().parse().ok()
@@ -102,7 +102,7 @@ impl RoomName {
         RoomId::new(format!("{}{}", self.founder, base32::encode(&self.suffix))).expect("a valid name")
     }
 
-    /// Returns the name that a room ID is, or `None` for a local room.
+    /// Parses a room ID as a federated room's name. Returns `None` for a local room.
     #[must_use]
     pub fn of(id: &RoomId) -> Option<Self> {
         let (founder, suffix) = id.as_str().split_at_checked(ID_LENGTH)?;
@@ -118,7 +118,6 @@ impl RoomName {
 pub enum Conversation {
     /// Between two addresses, in either order.
     Direct(Address, Address),
-    /// A room.
     Room(RoomName),
 }
 

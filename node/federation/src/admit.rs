@@ -20,7 +20,7 @@ pub const MAX_CLOCK_LEAD_NS: i64 = 600_000_000_000;
 /// The most unanswered friend requests of one address.
 pub const MAX_OPEN_REQUESTS: usize = 20;
 
-/// What a cluster has stored, as far as it concerns one conversation.
+/// A cluster's stored state for one conversation.
 pub trait Context {
     /// Returns this cluster's ID.
     fn cluster(&self) -> ClusterId;
@@ -61,14 +61,14 @@ pub enum Admission {
     Store(Box<Admitted>),
 }
 
-/// What to store for an event, in one transaction.
+/// The data to store for an event, in one transaction.
 #[derive(Debug, Clone)]
 pub struct Admitted {
     /// The input of `decide`.
     pub submission: Submission,
     /// The target of an accepted erasure, if it can have twins. A void target is not linked to them.
     pub erased: Option<Submission>,
-    /// Set if the event only takes a silent place in the log.
+    /// Set if the event has no effect, and is stored only as a silent entry.
     pub void: Option<Void>,
     /// The sender's new [`Context::logged_record`].
     pub record: Option<Signed<HostRecord>>,
@@ -78,7 +78,7 @@ pub struct Admitted {
 }
 
 impl Admitted {
-    /// Merges the event. The judge must know the stored entries that match [`Self::erased`].
+    /// Merges the event. `judge` must have been given the stored entries that match [`Self::erased`].
     pub fn merge(&self, judge: &mut Judge<'_>) -> Verdict {
         let mut verdict = judge.merge_signed(&self.submission);
         if let Some(message) = &self.erased {
@@ -243,7 +243,8 @@ fn accepted(event: &Event, notifies: bool) -> Submission {
     header.submission(event.id.id, kind, body)
 }
 
-/// The merge erases and changes the key epoch by operation, and finds twins by client ID, so a void event loses both.
+/// Returns the submission of a void event. Its operation and client ID are cleared, because the merge erases and
+/// changes the key epoch by operation, and finds twins by client ID.
 fn voided(event: &Event) -> Submission {
     let header = Header {
         operation: match event.header.scope {

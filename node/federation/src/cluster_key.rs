@@ -72,7 +72,7 @@ impl KeyCertificate {
     /// Reads a verified record as a certificate of `cluster`.
     ///
     /// # Errors
-    /// If it is none.
+    /// If it is not a certificate of that cluster.
     pub fn of(cluster: ClusterId, record: Signed<HostRecord>) -> Result<Self, Error> {
         match record.hosts[..] {
             [first, key] if first == cluster => Ok(Self { record, key }),
@@ -153,7 +153,7 @@ impl Signed<ClusterRecord> {
     }
 }
 
-/// What a signing key signs on each connection.
+/// The document that a signing key signs on each connection.
 #[derive(Serialize, Deserialize)]
 struct Proof {
     binding: [u8; 32],

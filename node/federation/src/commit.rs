@@ -33,7 +33,7 @@ pub struct Identity {
     pub key: Arc<dyn Signer + Send + Sync>,
 }
 
-/// What was read under a conversation's lock, beside [`Found`].
+/// The rows that were read under a conversation's lock, in addition to [`Found`].
 #[derive(Debug, Clone, Default)]
 pub struct Logged {
     /// The signed headers of the events that the submissions may erase, edit or react to, by event ID.
@@ -52,7 +52,7 @@ impl Logged {
     }
 }
 
-/// What to write beside the [`Decision`].
+/// The rows to write in addition to the [`Decision`].
 #[derive(Debug, Clone, Default)]
 pub struct Additions {
     /// The new events as they are relayed, in order.
@@ -69,7 +69,8 @@ pub struct Additions {
     pub restate: Option<Conversation>,
 }
 
-/// Received events were verified before they were submitted, and local ones have just been signed.
+/// A verifier that accepts every signature. Received events were verified before they were submitted, and local ones
+/// have just been signed.
 struct AlreadyVerified;
 
 impl Verifier for AlreadyVerified {
@@ -335,7 +336,7 @@ impl Commit<'_> {
     }
 }
 
-/// Returns `None` if the sender takes no part in the log, or has nothing to add to it.
+/// Proposes a restatement. Returns `None` if the sender is not a participant, or has nothing to add to the log.
 fn propose_restatement(
     judge: &Judge<'_>,
     local: &Submission,
@@ -368,7 +369,7 @@ fn refusal(error: Error) -> Refusal {
     }
 }
 
-/// A local event that would be void is refused instead.
+/// Returns the refusal for a local event that would be void.
 fn void_refusal(void: Void) -> Refusal {
     match void {
         Void::Origin => Refusal::NotHost,
@@ -387,7 +388,7 @@ struct View<'a> {
     target: Option<(EventRef, Header)>,
     newest: Vec<Signed<HostRecord>>,
     received: Option<&'a Received>,
-    /// The sender of a local erasure, which the judge has authorised. An author need not be a member any more.
+    /// The sender of a local erasure, which is already authorised. An author need not still be a member.
     eraser: Option<Address>,
 }
 

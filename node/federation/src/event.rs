@@ -69,14 +69,13 @@ impl Conversation {
     }
 }
 
-/// What an origin signs. The event's ID is the first 16 bytes of the signed digest.
+/// The fields that an origin signs. The event's ID is the first 16 bytes of the signed digest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The cluster that signs.
     pub origin: ClusterId,
     /// The user that it acts for.
     pub sender: Address,
-    /// The conversation.
     pub scope: Scope,
     /// See [`EventHeader::mid`].
     pub mid: Mid,

@@ -1,7 +1,7 @@
 //! Retention in signed logs: content is deleted, and its header stays so that the log remains complete.
 //!
-//! A holder may withhold the messages that one of its users may erase, so it relays those with a proof of erasure, which every
-//! version accepts. It relays the others as [`Body::Expired`], which proves nothing.
+//! A holder may withhold the messages that one of its users may erase, so it relays those with a proof of erasure,
+//! which every version accepts. It relays the others as [`Body::Expired`], which proves nothing.
 
 use bytes::Bytes;
 use tim_core::conversation::{EntryKind, EventRef, Operation, RoomOperation};
@@ -46,7 +46,8 @@ impl Transfer {
 }
 
 impl Rules<'_> {
-    /// Checks that the event is a message, or an edit of one or a reaction to one. The caller decides whether to believe the peer.
+    /// Checks that an expired event is a message, or an edit of one or a reaction to one. The caller decides whether to
+    /// trust the peer.
     pub(crate) fn verify_expiry(&self, header: &Header, target: Option<&[u8]>) -> Result<(), Error> {
         let target = target.map(|target| self.verify_header(target)).transpose()?;
         let message = target.as_ref().map_or(header, |(_, message)| message);
@@ -92,7 +93,8 @@ impl Identity {
         Some(Transfer { header, body }.encode())
     }
 
-    /// The dependency does not exist, so no cluster can replay the header as an event and erase the message elsewhere.
+    /// Builds the header of an erasure that proves an expiry. Its dependency does not exist, so no cluster can replay
+    /// it as an event and erase the message elsewhere.
     fn eraser(&self, sender: Address, target: EventRef, message: &Header) -> Header {
         let (operation, kind) = match message.scope {
             Scope::Room(_) => (

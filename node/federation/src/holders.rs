@@ -4,10 +4,9 @@ use tim_core::id::Seq;
 
 use crate::{Address, ClusterId, Conversation, HostRecord, Rings, Signed};
 
-/// An address that takes or took part in a conversation.
+/// A current or former participant of a conversation.
 #[derive(Debug, Clone)]
 pub struct Participant {
-    /// The address.
     pub address: Address,
     /// Its newest known record.
     pub record: Option<Signed<HostRecord>>,
@@ -28,7 +27,6 @@ impl Participant {
 /// A conversation's participants and their hosts.
 #[derive(Debug, Clone)]
 pub struct Holders {
-    /// The conversation.
     pub conversation: Conversation,
     /// Both addresses of a direct conversation, or a room's founder followed by its present and former members.
     pub participants: Vec<Participant>,

@@ -23,7 +23,7 @@ pub struct Limits {
 pub enum Peer {
     /// A cluster that hosts a contact of a local user.
     Known(ClusterId),
-    /// All other clusters together, because cluster IDs cost nothing.
+    /// All other clusters together, because cluster IDs are free to create.
     Unknown,
 }
 
@@ -33,7 +33,7 @@ pub enum OverQuota {
     /// Too many events or bytes.
     #[error("the peer's rate limit is exceeded; retry in {wait_ms} ms")]
     Rate {
-        /// When the same event would pass.
+        /// The milliseconds until the same event would pass.
         wait_ms: u64,
     },
     /// Too many peers are active.

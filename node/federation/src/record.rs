@@ -1,4 +1,4 @@
-//! Host records and cluster records: what the directory stores.
+//! Host records and cluster records, which the directory stores.
 
 use std::cmp::Reverse;
 use std::ops::Deref;
@@ -42,7 +42,6 @@ pub trait Record: Serialize + DeserializeOwned {
 /// The clusters that may act for an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostRecord {
-    /// The user.
     pub address: Address,
     /// See [`next_version`].
     pub version: u64,
@@ -73,7 +72,6 @@ impl Record for HostRecord {
 /// How to reach a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterRecord {
-    /// The cluster.
     pub cluster: ClusterId,
     /// See [`next_version`].
     pub version: u64,

@@ -5,7 +5,7 @@ use tim_core::conversation::{ConversationState, Part, Relation, RoomMember, Side
 
 use crate::{Address, Scope};
 
-/// What a restatement writes. Each also logs the sender's host record, unless the log has it.
+/// The registers that a restatement writes. Each also logs the sender's host record, unless the log has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restate {
     /// No register.

@@ -1,4 +1,4 @@
-//! Disk quotas for the data of other clusters: who pays for an event, what it costs, and whether it fits.
+//! Disk quotas for the data of other clusters: the payer of an event, its cost, and reservations.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const EXPIRED_EVENT_BYTES: usize = 512;
 /// Content leaves this fraction of each quota to revocations, blocks and membership changes.
 const HEADROOM_DIVISOR: u64 = 16;
 
-/// What a cluster's usage is divided by. It is stored with postcard, so variants are only added at the end.
+/// The subdivision of a cluster's usage. It is stored with postcard, so variants are only added at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Source {
     /// The events that the cluster has signed for this address, and the address's profile and key record.
@@ -26,9 +26,7 @@ pub enum Source {
 /// The cluster that has delivered some data, and its source. No cluster can use up another's quotas by naming a false sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Payer {
-    /// The cluster.
     pub peer: ClusterId,
-    /// The source.
     pub source: Source,
 }
 
@@ -87,11 +85,11 @@ impl Transfer {
 /// One quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StorageQuota {
-    /// That of one account or conversation at one cluster.
+    /// The quota of one account or conversation at one cluster.
     Account(Payer),
-    /// That of one cluster.
+    /// The quota of one cluster.
     Peer(ClusterId),
-    /// That of all other clusters together, because keys cost nothing.
+    /// The quota of all other clusters together, because keys are free to create.
     Total,
 }
 
@@ -179,7 +177,7 @@ impl StorageUsage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Full(pub StorageQuota);
 
-/// One node's view of the usage: the last measurement of the databases, and what the node has admitted since.
+/// One node's view of the usage: the last measurement of the databases, and the bytes that the node has admitted since.
 #[derive(Debug, Default)]
 pub struct Ledger {
     limits: StorageLimits,
@@ -223,14 +221,14 @@ impl Ledger {
         }
     }
 
-    /// Call it before the databases are read.
+    /// Starts a measurement. Call it before the databases are read.
     pub fn begin_measurement(&mut self, limits: StorageLimits, nodes: usize) {
         (self.limits, self.nodes) = (limits, nodes as u64);
         let recent = std::mem::take(&mut self.recent);
         self.earlier.merge(recent, u64::saturating_add);
     }
 
-    /// Takes what was read. A measurement that lacks a database frees nothing.
+    /// Records a measurement. One that lacks a database frees nothing.
     pub fn finish_measurement(&mut self, usage: StorageUsage, is_complete: bool) {
         match is_complete {
             true => (self.measured, self.earlier) = (usage, StorageUsage::default()),

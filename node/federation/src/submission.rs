@@ -1,4 +1,4 @@
-//! The contents of [`Submission::federated`]: what a commit needs from outside the conversation's slot.
+//! The contents of [`Submission::federated`]: the data that a commit needs from outside the conversation's slot.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,8 @@ pub struct Arrival {
     pub open_requests: Vec<(Address, usize)>,
 }
 
-/// It travels between the nodes of one cluster, so variants are only added at the end. Records are in their stored form.
+/// The decoded [`Submission::federated`]. It is sent between the nodes of one cluster, so variants are only added at
+/// the end. Records are in their stored form.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Federated {
     Local {
@@ -129,8 +130,8 @@ pub fn mark_hosted(submission: &mut Submission) {
     }
 }
 
-/// Returns the submission of a silent event that logs `record` and writes registers of its address again. The commit answers
-/// [`Refusal::AlreadyReplicated`] if there is nothing to log or write.
+/// Returns the submission of a silent event that logs `record` and writes registers of its address again. The commit
+/// responds with [`Refusal::AlreadyReplicated`] if there is nothing to log or write.
 #[must_use]
 pub fn restatement(
     key: MessageKey,

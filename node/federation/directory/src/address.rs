@@ -1,4 +1,4 @@
-//! The form, scope and subnet of addresses.
+//! The form, scope and subnet of network addresses.
 
 use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;

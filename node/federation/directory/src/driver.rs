@@ -34,7 +34,7 @@ pub(crate) type Command = Box<dyn FnOnce(&mut Driver) + Send>;
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
 pub(crate) struct Driver {
-    /// First, so that the listener is closed when `commands` closes.
+    /// The first field, so that it is dropped and the listener is closed before `commands` closes.
     swarm: Swarm<Behaviour>,
     config: Config,
     protocol: StreamProtocol,

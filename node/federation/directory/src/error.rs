@@ -1,5 +1,3 @@
-//! The crate's errors.
-
 use crate::record::{KEY_BYTES_MAX, Record, VALUE_BYTES_MAX};
 use libp2p_core::Multiaddr;
 use libp2p_core::transport::TransportError;
@@ -36,22 +34,22 @@ pub enum StartError {
 /// Why a publication or lookup failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nothing was sent or stored.
+    /// The key or value has an invalid size. Nothing was sent or stored.
     #[error("a key must have 1 to {KEY_BYTES_MAX} bytes and a value at most {VALUE_BYTES_MAX}")]
     Size,
-    /// Nothing was sent or stored.
+    /// The validator rejected the record. Nothing was sent or stored.
     #[error("the validator rejected the record; check its key and signature")]
     Invalid,
     /// The enclosed record wins over the published one, which is not republished.
     #[error("a record with version {} takes precedence; publish a higher version", .0.version)]
     Superseded(Record),
-    /// Nothing was sent or stored.
+    /// The limit of published records is reached. Nothing was sent or stored.
     #[error("the limit of published records is reached; unpublish some or raise the limit")]
     Full,
     /// The record was unpublished or published again before this call finished.
     #[error("a later call for the same key cancelled the publication")]
     Cancelled,
-    /// The publication is retried in the background.
+    /// Too few peers stored the record. The publication is retried in the background.
     #[error("only {copies} of {targets} peers stored the record; it is retried, check their quotas")]
     Unconfirmed {
         /// Peers that returned the record on read-back.
@@ -59,13 +57,13 @@ pub enum Error {
         /// Peers that it was sent to.
         targets: usize,
     },
-    /// A publication is retried in the background; a lookup is not.
+    /// No peer responded. A publication is retried in the background; a lookup is not.
     #[error("no peer responded; check the bootstrap addresses, the network name and the allow list")]
     NoPeers,
     /// The lookup was incomplete, so the record may exist.
     #[error("the lookup timed out without a record; retry later")]
     Timeout,
-    /// The lookup did not start.
+    /// Too many lookups are running, so this one did not start.
     #[error("too many lookups are running; retry later")]
     Busy,
     /// The directory was stopped.

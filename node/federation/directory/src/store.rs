@@ -13,7 +13,7 @@ const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// Bounds the rate limiter's memory. Further senders are refused until the window ends.
 const SENDERS_PER_WINDOW: usize = 4_096;
 
-/// The unit of quotas. Peer IDs cost nothing, so the peers of a public subnet share one.
+/// The unit of quotas. Peer IDs are free to create, so the peers of a public subnet share one quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Sender {
     Subnet(Subnet),
@@ -128,7 +128,8 @@ impl Store {
         Ok(())
     }
 
-    /// A full store evicts from the largest sender, so that a few senders cannot lock out the rest.
+    /// Checks the sender's quota. A full store evicts from the largest sender, so that a few senders cannot lock out
+    /// the rest.
     fn make_room(&mut self, sender: Sender) -> Result<(), Refusal> {
         let count = self.by_sender.get(&sender).map_or(0, BTreeSet::len);
         if count >= self.limits.records_per_sender {

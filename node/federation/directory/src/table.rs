@@ -70,7 +70,7 @@ impl Table {
         self.entries.remove(peer);
     }
 
-    /// Prefers near buckets, which take longest to refill.
+    /// Returns the peers to store, preferring near buckets, which take longest to refill.
     pub(crate) fn known_peers(&self) -> Vec<Multiaddr> {
         let mut entries: Vec<_> = self.entries.iter().collect();
         entries.sort_by_key(|(peer, entry)| (entry.bucket, **peer));

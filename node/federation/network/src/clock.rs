@@ -18,7 +18,7 @@ impl Network {
     }
 
     async fn dial_holder(&self, conversation: Conversation) {
-        // `Databases` reports the error.
+        // `Databases` reports the error itself.
         let holders = self.runtime.databases.holders(&[conversation]).await;
         let mut dials = Vec::new();
         for cluster in holders

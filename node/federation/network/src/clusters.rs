@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 type Record = Signed<ClusterRecord>;
 
 pub(crate) struct State {
-    /// Records that peers have presented. Cluster IDs cost nothing, so these are stored only once they are needed.
+    /// Records that peers have presented. Cluster IDs are free to create, so these are stored only once they are
+    /// needed.
     offered: Mutex<LruCache<ClusterId, Record>>,
 }
 
@@ -66,7 +67,8 @@ impl Network {
         Ok(self.runtime.databases.peer(&cluster).boxed().await?.record)
     }
 
-    /// Takes the record that a cluster presents. Empty bytes are ignored, and so is the record of its identity key once it has a signing key.
+    /// Records the cluster record that a peer presents. Empty bytes are ignored, and so is the record of its identity
+    /// key once it has a signing key.
     pub async fn learn_cluster(&self, cluster: ClusterId, bytes: &[u8]) -> Result<(), Error> {
         if bytes.is_empty() || cluster == self.id() {
             return Ok(());
@@ -150,7 +152,7 @@ impl Network {
         Ok(self.runtime.databases.change_peer(&cluster, &merge).await?)
     }
 
-    /// Signs and stores a new version of this cluster's record. Only the directory node does.
+    /// Signs and stores a new version of this cluster's record. Only the directory node calls this.
     pub(crate) async fn sign_own_record(&self, directory: SocketAddr) -> Result<Record, Report> {
         let (advertise, cluster) = (self.settings().advertise.clone(), self.id());
         let border = self.advertised("border", &advertise.border, self.listening.border)?;
@@ -202,7 +204,7 @@ impl Network {
     pub(crate) async fn follow_own_record(&self) {
         let cluster = self.id();
         loop {
-            // The database's own report shows a failure.
+            // The database layer reports failures itself.
             if let Ok(row) = self.runtime.databases.peer(&cluster).boxed().await {
                 *self.identity.record.lock() = row.record;
             }

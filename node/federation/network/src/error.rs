@@ -1,5 +1,3 @@
-//! The crate's error.
-
 use tim_catalogue::Report;
 use tim_federation::ClusterId;
 use tim_peer::invitation::InvalidInvitation;
@@ -35,7 +33,7 @@ impl Error {
         Self::Unreachable { cluster, reason }
     }
 
-    /// Omits the status message, which the peer chooses.
+    /// Converts a failed call. The status message is omitted, because the peer chooses it.
     pub(crate) fn of_call(cluster: ClusterId, status: &Status) -> Self {
         Self::unreachable(
             cluster,

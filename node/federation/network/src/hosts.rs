@@ -25,7 +25,7 @@ pub type Hosts = Signed<HostRecord>;
 
 type Found = Result<Option<Hosts>, Error>;
 
-/// A first or newer host record was stored.
+/// The notification that a first or newer host record was stored.
 #[derive(Debug, Clone)]
 pub struct HostChange {
     pub previous: Option<Hosts>,
@@ -92,7 +92,7 @@ impl Network {
         self.conclude(address, results).await
     }
 
-    /// Returns the queries of the directory, which comes first, and of the other hosts in `known`.
+    /// Returns the lookups in the directory (first) and at the other hosts in `known`.
     pub(crate) fn queries(&self, address: Address, known: Option<&Hosts>) -> Vec<BoxFuture<'_, Found>> {
         let mut queries = vec![self.find_address(address)];
         for host in known.iter().flat_map(|record| &record.hosts) {
@@ -101,7 +101,7 @@ impl Network {
         queries
     }
 
-    /// Stores what the sources have returned, and returns the newest record.
+    /// Stores the records that the sources have returned, and returns the newest.
     pub(crate) async fn conclude(&self, address: &Address, results: Vec<Found>) -> Found {
         let mut failure = None;
         for result in results {
@@ -142,7 +142,7 @@ impl Network {
         Ok(is_new)
     }
 
-    /// Returns the changes that this node learns from now on.
+    /// Subscribes to the host record changes that this node learns.
     pub fn changes(&self) -> broadcast::Receiver<HostChange> {
         self.changes.subscribe()
     }

@@ -145,7 +145,7 @@ impl Identity {
         Ok((remote, stream))
     }
 
-    /// Returns `None` if the negotiated protocol has no signing keys.
+    /// Returns the connection's channel bindings, or `None` if the negotiated protocol has no signing keys.
     fn bindings<D>(
         &self,
         connection: &ConnectionCommon<D>,

@@ -40,7 +40,7 @@ pub(crate) struct State {
     links: Mutex<Vec<OpenLink>>,
     /// Held while an unknown cluster's row is read, so that a flood of connections occupies one database connection.
     reading: tokio::sync::Mutex<()>,
-    /// The content of the own key file at the last reload, and its signing key.
+    /// The content of this cluster's key file at the last reload, and its signing key.
     file: Mutex<Option<(Zeroizing<Vec<u8>>, Loaded)>>,
     rotated: Notify,
     warnings: LogLimit,
@@ -120,8 +120,8 @@ impl Network {
         self.keys.newest.lock().peek(&cluster).cloned().flatten()
     }
 
-    /// Returns the certificate that a cluster's row should have. Below the feature level it has none, and only this node
-    /// enforces what it has seen.
+    /// Returns the certificate that a cluster's row should have. Below the required feature level the row gets no new
+    /// one, and only this node enforces the certificates that it has seen.
     pub(crate) fn key_for_row(&self, cluster: ClusterId, row: &Peer) -> Option<KeyCertificate> {
         let features = self.runtime.databases.store().features();
         let cached = self
@@ -144,7 +144,7 @@ impl Network {
             Err(_) => Peer::default(),
         };
         let mut newest = self.cache_key(cluster, row.key.as_ref(), learnt);
-        // Cluster IDs cost nothing, so a certificate is stored only with a record or a quota.
+        // Cluster IDs are free to create, so a certificate is stored only with a record or a quota.
         let is_kept = row.record.is_some() || row.is_known;
         if is_kept
             && self
@@ -190,14 +190,15 @@ impl Network {
         Ok(row)
     }
 
-    /// Looks for a newer certificate in the background, with a backoff: the peer may be a thief of the previous signing key.
+    /// Looks for a newer certificate in the background, with a backoff, because the peer may have stolen the previous
+    /// signing key.
     fn watch_key(&self, cluster: ClusterId) {
         if self.quota_of(cluster) != Quota::Unknown && self.cached_key(cluster).is_some() {
             self.refreshes.after_failure(Job::FindKey(cluster));
         }
     }
 
-    /// Queries the directory under the pinned root key, where nobody else can publish.
+    /// Queries the directory under the pinned root key, under which only its holder can publish.
     pub(crate) async fn find_key(&self, cluster: ClusterId) -> Result<(), Error> {
         let Some(pinned) = self.learn_key(cluster, None).await? else {
             return Ok(());
@@ -212,7 +213,7 @@ impl Network {
         Ok(())
     }
 
-    /// Takes a newer signing key from the key file. Reports a file that lacks the cluster's newest key.
+    /// Loads a newer signing key from the key file. Fails if the file lacks the cluster's newest key.
     pub(crate) fn reload_key(&self) -> Result<(), Report> {
         let signing_key = self.signing_key_in_file()?;
         let (stored, root) = (self.cached_key(self.id()), self.root_key(self.id()));
@@ -232,7 +233,7 @@ impl Network {
         Ok(())
     }
 
-    /// Decodes the file only when it has changed.
+    /// Returns the signing key in the key file, which is decoded only when it has changed.
     fn signing_key_in_file(&self) -> Loaded {
         let path = &self.runtime.config.federation.key_file;
         let (bytes, mut last) = (

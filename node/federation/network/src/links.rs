@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 const LINKS_MAX: usize = 1_024;
-/// For DNS, TCP, TLS and `Hello` together.
+/// The timeout for DNS, TCP, TLS and `Hello` together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between dials of a name's addresses.
 const DIAL_STAGGER: Duration = Duration::from_millis(250);
@@ -63,7 +63,7 @@ struct Slot {
 }
 
 impl Slot {
-    /// Returns `None` if the cluster must be dialled.
+    /// Returns the open channel or the recent failure, or `None` if the cluster must be dialled.
     fn current(&self) -> Option<Result<Channel, Error>> {
         match &mut *self.state.lock() {
             State::Open { link, used } if !link.closed.is_cancelled() => {
@@ -215,7 +215,7 @@ impl Network {
         Ok(Link { channel, closed })
     }
 
-    /// A connection closes once its calls have finished.
+    /// Drops idle links. Each connection closes once its calls have finished.
     pub(crate) async fn close_idle_links(self: Arc<Self>) {
         loop {
             sleep(IDLE_TIMEOUT / 4).await;
@@ -233,7 +233,7 @@ pub(crate) fn records(channel: Channel) -> RecordsClient<Channel> {
     RecordsClient::new(channel).max_decoding_message_size(RECORDS_REPLY_BYTES_MAX)
 }
 
-/// `addresses` must not be empty.
+/// Dials the addresses with staggered starts and returns the first connection. `addresses` must not be empty.
 async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let dial = |(index, address): (u32, SocketAddr)| {
         async move {

@@ -1,4 +1,4 @@
-//! The handle, and its start and reload.
+//! The [`Network`] handle, with its startup and reload.
 
 use crate::hosts::HostChange;
 use crate::links::Links;
@@ -69,7 +69,7 @@ pub(crate) fn cache<K: Hash + Eq, V>(capacity: usize) -> Mutex<LruCache<K, V>> {
 }
 
 impl Network {
-    /// Dials nothing until [`Self::activate`] is called and the feature level allows it.
+    /// Creates the handle. It dials nothing until [`Self::activate`] is called and the feature level allows it.
     pub fn new(runtime: Arc<Runtime>, identity: Identity, listening: Listening) -> Result<Arc<Self>, Report> {
         let settings = Settings::parse(&runtime.config.federation, identity.id)?;
         let network = Arc::new_cyclic(|this| Self {
@@ -150,7 +150,7 @@ impl Network {
         Arc::clone(&self.settings.borrow())
     }
 
-    /// Call it once the node has its partition map.
+    /// Allows dialling. Call it once the node has its partition map.
     pub fn activate(&self) {
         self.has_databases.send_replace(true);
     }

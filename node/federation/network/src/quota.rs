@@ -15,11 +15,11 @@ use tim_node_runtime::clock;
 
 const ACTIVE_PEERS_MAX: usize = 4_096;
 const KNOWN_CLUSTERS_MAX: usize = 65_536;
-/// Below the smallest burst, so that any amount passes eventually.
+/// The most bytes charged at once. It is below the smallest burst, so that any amount passes eventually.
 const BYTES_PER_CHARGE_MAX: usize = 64 << 10;
 const PEERS_BACKOFF_MS: u64 = 100;
 
-/// One rate of all peers.
+/// One rate limit, for events or for bytes, applied to each peer.
 struct Meter {
     quotas: Mutex<Quotas>,
     /// Only the first caller in a peer's queue waits on a timer.

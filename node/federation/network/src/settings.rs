@@ -11,7 +11,8 @@ use tim_directory::Scope;
 use tim_federation::ClusterId;
 use tokio::sync::Semaphore;
 
-/// Peers choose the names, and a lookup blocks a thread of the pool that also hashes passwords.
+/// Limits concurrent DNS lookups. Peers choose the names, and a lookup blocks a thread of the pool that also hashes
+/// passwords.
 static NAME_LOOKUPS: Semaphore = Semaphore::const_new(32);
 const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const ADDRESSES_PER_NAME_MAX: usize = 8;
@@ -58,7 +59,7 @@ impl Settings {
         !self.deny.contains(&cluster) && (self.allow.is_empty() || self.allow.contains(&cluster))
     }
 
-    /// The address guard. Every dial passes it.
+    /// Classifies an IP address. Every dial passes this guard.
     pub(crate) fn scope(&self, address: IpAddr) -> Scope {
         let address = address.to_canonical();
         let is_listed = self.private_networks.iter().any(|range| range.contains(&address));

@@ -50,7 +50,7 @@ impl Figures {
 }
 
 impl Network {
-    /// Sets what this node's shippers owe to other clusters.
+    /// Records the backlog that this node's shippers have not delivered to other clusters.
     pub fn report_backlog(&self, owed: u64, oldest: Duration) {
         let mut figures = self.figures.lock();
         (figures.owed, figures.oldest_owed) = (owed, oldest);
@@ -98,7 +98,7 @@ impl Network {
         self.register_directory_metrics();
     }
 
-    /// They have values only while this node runs the directory.
+    /// Registers the metrics that have values only while this node runs the directory.
     fn register_directory_metrics(&self) {
         fn serving(this: &Weak<Network>) -> Option<Arc<Network>> {
             this.upgrade().filter(|network| network.directory.is_serving())

@@ -26,7 +26,7 @@ fn certificate(root: u8, signing_key: u8, version: u64) -> KeyCertificate {
     KeyCertificate::issue(NETWORK, &key(root), (id(CLUSTER), id(signing_key)), version).unwrap()
 }
 
-/// What a holder of the identity key can present. Two of the owner's certificates have the same version.
+/// The certificates that a holder of the identity key can present. Two of the owner's have the same version.
 static PRESENTED: LazyLock<Vec<Option<KeyCertificate>>> = LazyLock::new(|| {
     let issued = [
         (OWNER, 1),

@@ -85,7 +85,7 @@ impl Driver {
         self.queries.insert(id, running);
     }
 
-    /// Makes overdue queries report what they have, and returns the next deadline.
+    /// Finishes overdue queries with their partial results, and returns the next deadline.
     pub(super) fn finish_overdue_queries(&mut self, now: Instant) -> Option<Instant> {
         let kad = &mut self.swarm.behaviour_mut().guarded.kad;
         for (id, running) in &mut self.queries {

@@ -15,11 +15,12 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 const DIAL_BACK_ADDRESSES_MAX: usize = 4;
-/// Kademlia draws 16 random keys to hit a bucket, and usually misses all but the farthest four.
+/// The number of farthest buckets to refresh. Kademlia draws 16 random keys to hit a bucket, and usually misses all but
+/// the farthest four.
 const REFRESHED_BUCKETS: u32 = 4;
 
 impl Driver {
-    /// Known peers were dialled successfully before the restart, so they enter the table directly.
+    /// Adds the stored peers to the table directly, because they were dialled successfully before the restart.
     pub(super) fn restore_known_peers(&mut self) {
         for address in std::mem::take(&mut self.config.known_peers) {
             if let Some((_, Some(peer))) = parse(&address) {
@@ -33,7 +34,8 @@ impl Driver {
         self.dial_bootstrap_peers();
     }
 
-    /// A peer's addresses are dialled together, because only one dial per peer runs at a time.
+    /// Dials the bootstrap peers. A peer's addresses are dialled together, because only one dial per peer runs at a
+    /// time.
     pub(super) fn dial_bootstrap_peers(&mut self) {
         let mut peers = BTreeMap::<PeerId, Vec<Multiaddr>>::new();
         for address in &self.config.bootstrap {
@@ -53,7 +55,7 @@ impl Driver {
         }
     }
 
-    /// Takes an address at which the peer was dialled and supported the network's protocol.
+    /// Offers the table an address at which the peer was dialled and supported the network's protocol.
     pub(super) fn admit(&mut self, peer: PeerId, address: Multiaddr) {
         let before = self.table.len();
         if self.guarded().connections.access.permits(&peer) {
@@ -124,7 +126,8 @@ impl Driver {
         }
     }
 
-    /// A refresh looks up the local ID and then a key in each bucket, nearest first. This skips the redundant ones.
+    /// Skips the redundant lookups of a refresh, which looks up the local ID and then a key in each bucket, nearest
+    /// first.
     pub(super) fn on_refresh_progress(
         &mut self,
         id: kad::QueryId,

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 const TAKEOVER_DELAY: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the first choice while it serves, and otherwise the highest ordinal. Version 0.2.0 runs the directory only as the
-/// first choice.
+/// Returns the first choice while it serves, and otherwise the node with the highest ordinal. Version 0.2.0 runs the
+/// directory only as the first choice.
 fn elect<'a>(
     serving: impl Iterator<Item = &'a NodeName>,
     config: &Federation,

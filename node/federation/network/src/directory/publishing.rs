@@ -14,10 +14,10 @@ use tim_federation::Address;
 use tim_proto::peer::v1::DirectoryRecord;
 use tokio::time::{sleep, timeout};
 
-/// The next scan publishes what exceeds this.
+/// The maximum number of queued publications. The next scan publishes any that were dropped.
 const PENDING_MAX: usize = 16_384;
 const FORWARD_BACKOFF: Duration = Duration::from_secs(1);
-/// A scan finds the records whose publication was lost with a node's memory.
+/// The interval between scans, which find the records whose queued publication was lost when a node restarted.
 const SCAN_INTERVAL: Duration = Duration::from_mins(10);
 const SCAN_BACKOFF_MIN: Duration = Duration::from_secs(2);
 const SCAN_LOOKUPS_AT_ONCE: usize = 4;
@@ -101,7 +101,7 @@ impl Network {
         reply.map(drop).map_err(|status| status.message().to_owned())
     }
 
-    /// Returns once the directory has the change. It retries by itself.
+    /// Hands a change to the local directory, which retries failed publications itself.
     pub(super) async fn publish_here(&self, address: Address, record: Option<Hosts>) -> Result<(), String> {
         let directory = self.running_directory().await?;
         let key = Key::Address(address).encode();
@@ -111,7 +111,7 @@ impl Network {
         };
         let mut publication = async move {
             match directory.publish(&key, record.bytes().to_vec()).await {
-                // A later change has taken its place.
+                // A later change has replaced this one.
                 Err(tim_directory::Error::Cancelled) => {}
                 Err(tim_directory::Error::Superseded(_)) => network.refresh(&address),
                 Err(error @ tim_directory::Error::Full) => network.warn_of_publication(&error),
@@ -160,7 +160,8 @@ impl Network {
         }
     }
 
-    /// Returns whether every record could be compared with the directory's. `checked` has the versions that were.
+    /// Republishes one database's hosted records. Returns whether every record could be compared with the directory's.
+    /// `checked` has the versions that already were.
     async fn scan_database(
         &self,
         directory: &Directory,

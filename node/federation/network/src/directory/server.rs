@@ -19,13 +19,13 @@ use tokio::time::{Instant, sleep};
 const RESTART_BACKOFF: Duration = Duration::from_secs(2);
 /// Names are resolved again, and the peers stored, at least this often.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The interval grows from this while something is missing.
+/// The first backoff while the directory has no peer or a problem is reported.
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A longer wait for the first peer is reported.
 const JOIN_EXPECTED: Duration = Duration::from_secs(10);
 
-/// What a running directory was last given.
+/// The configuration that was last applied to a running directory.
 struct Applied {
     started: Instant,
     /// The resolved addresses that it advertises.
@@ -39,7 +39,7 @@ struct Applied {
 }
 
 impl Network {
-    /// Returns once another node is elected.
+    /// Runs the directory, restarting it after failures, until another node is elected.
     pub(super) async fn serve_directory(&self) {
         let run = async {
             while self.is_elected() {
@@ -60,7 +60,8 @@ impl Network {
         (figures.hosted, figures.scanned) = (0, None);
     }
 
-    /// Only the first choice has checked its port at the start.
+    /// Returns the address to listen on. Only the first-choice node has checked its port at startup, so a standby
+    /// checks it here.
     fn directory_listener(&self) -> Result<SocketAddr, Report> {
         if let Some(checked) = self.listening.directory {
             return Ok(checked);
@@ -71,7 +72,8 @@ impl Network {
         bound.map_err(|error| unavailable(&format_args!("cannot listen on {configured}: {error}")))
     }
 
-    /// Returns when the directory must stop or restart: on another node, after a failure, or with other advertised addresses.
+    /// Runs the directory until it must stop or restart: another node is elected, it fails, or the advertised addresses
+    /// change.
     async fn run_directory(&self) -> Result<(), Report> {
         let listen = self.directory_listener()?;
         let applied = Applied {
@@ -196,8 +198,9 @@ impl Network {
         }
     }
 
-    /// Signs a new version after every start, so that one from before a restore cannot take precedence. It also does if
-    /// another node has stored one, during a takeover or a network partition.
+    /// Publishes this cluster's record. It signs a new version after every start, so that one from before a restore
+    /// cannot take precedence. It also does so if another node has stored one, during a takeover or a network
+    /// partition.
     async fn publish_own_record(
         &self,
         directory: &Directory,

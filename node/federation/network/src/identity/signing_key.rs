@@ -20,7 +20,7 @@ pub(crate) struct SigningKey {
 /// The other side of a connection. It acts for its cluster only once [`Network::admit`](crate::Network::admit) agrees.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
-    /// The cluster whose identity key it has.
+    /// The cluster whose identity key the peer has proved.
     pub cluster: ClusterId,
     pub(crate) proof: Option<KeyProof>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Bindings {
 }
 
 impl Bindings {
-    /// `sides` are the own role and the other one.
+    /// Derives the bindings. `sides` are this node's role and the peer's.
     pub(super) fn export<D>(connection: &ConnectionCommon<D>, sides: [&str; 2]) -> io::Result<Self> {
         let [own, remote] = sides.map(|side| {
             let binding = connection.export_keying_material([0; 32], EXPORTER_LABEL, Some(side.as_bytes()));
@@ -73,8 +73,8 @@ impl Identity {
         record.sign(self.scheme(), &signing_key.key)
     }
 
-    /// Sends the own proof and reads the peer's, each after its length. A cluster without a signing key sends an empty one.
-    /// There are no `bindings` with a peer that does not know signing keys.
+    /// Sends this cluster's proof and reads the peer's, each prefixed with its length. A cluster without a signing key
+    /// sends an empty one. `bindings` is `None` for a peer that does not support signing keys.
     pub(super) async fn exchange_proofs(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
