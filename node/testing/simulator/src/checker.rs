@@ -1,7 +1,7 @@
-//! Holds the invariants against what happened.
+//! Checks the invariants of the chat simulation.
 //!
-//! Knows what clients said, were told and were handed, and what the databases hold; nothing of the machines in
-//! between. What can be judged at once is judged at once, the rest at the end of the run.
+//! The checker observes only what clients send and receive and what the databases store, not the state machines in
+//! between. It checks each invariant as early as it can, and the rest at the end of the run.
 
 mod departures;
 mod devices;
@@ -22,20 +22,19 @@ use crate::checker::trouble::Trouble;
 use crate::event::{Member, Said};
 use crate::options::SECOND;
 
-/// Most entries a session may hold in memory: window, offline batch and what is held ahead of a gap.
+/// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind a gap.
 const MAX_IN_MEMORY: usize = 256 + 10 + 64;
 
-/// A run with so many violations is ended.
+/// A run stops after this many violations.
 const ENOUGH: usize = 5;
 
-/// Something that must not happen.
+/// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which invariant.
+    /// The invariant's name, such as `I1`.
     pub invariant: &'static str,
-    /// When, in virtual microseconds.
+    /// Virtual time in microseconds.
     pub at: u64,
-    /// What.
     pub what: String,
 }
 
@@ -48,9 +47,9 @@ pub(crate) struct StoredEntry {
     pub(crate) sender: usize,
     pub(crate) kind: EntryKind,
     pub(crate) timestamp_ns: i64,
-    /// Whom alone it is for, in a room.
+    /// The only recipients of a room notice.
     pub(crate) audience: Vec<usize>,
-    /// Who came into a room with it, or went.
+    /// The account that joins (`true`) or leaves (`false`) the room with this entry.
     pub(crate) moves: Option<(usize, bool)>,
 }
 
@@ -66,13 +65,13 @@ pub(crate) struct Handed {
     pub(crate) sent_at: u64,
 }
 
-/// What presence knows at a moment at which all nodes are up and of one view.
+/// A snapshot of presence, taken while all nodes are up and share one view.
 #[derive(Debug, Default)]
 pub(crate) struct Probe {
     pub(crate) view_changed_at: u64,
-    /// Live sessions, and whether a look-up finds them.
+    /// Live sessions, and whether a lookup finds each.
     pub(crate) sessions: Vec<(SessionId, bool)>,
-    /// Sessions that any owner still has.
+    /// Sessions that are still registered at any presence owner.
     pub(crate) registered: Vec<SessionId>,
     /// Most entries that any session holds in memory.
     pub(crate) in_memory: usize,
@@ -82,28 +81,28 @@ pub(crate) struct Probe {
 struct Truth {
     tag: u64,
     sender: usize,
-    /// Whose client said it.
+    /// The account and device class that sent it.
     said_by: Option<Member>,
     kind: EntryKind,
     timestamp_ns: i64,
     at: u64,
-    /// When a later entry took its content away.
+    /// When a later entry erased its content.
     erased_at: Option<u64>,
-    /// Whom it is for, in a room: those who were in it, or those whom a notice is for.
+    /// In a room, its recipients: the members at that time, or the audience of a notice.
     of_room: Option<BTreeSet<usize>>,
 }
 
 #[derive(Debug, Default)]
 struct Conversation {
     pair: (usize, usize),
-    /// Who is in it now, if it is a room.
+    /// The current members, if it is a room.
     members: Option<BTreeSet<usize>>,
-    /// What the two accounts are to each other, if it is none.
+    /// The relations between the two accounts, if it is a direct conversation.
     relations: Relations,
     entries: Vec<Truth>,
-    /// Where each member's row began, and how it moved.
+    /// The history of each member's cursor, as pairs of time and position.
     cursors: BTreeMap<Member, Vec<(u64, u64)>>,
-    /// What each member's clients confirmed.
+    /// The entries that each member's clients have confirmed.
     confirmed: BTreeMap<Member, BTreeSet<u64>>,
     /// When each entry first reached each member; 0 for never.
     reached: BTreeMap<Member, Vec<u64>>,
@@ -118,7 +117,8 @@ struct SessionHistory {
     dropped_at: Option<u64>,
     confirms: bool,
     seen: BTreeMap<ConversationId, BTreeSet<u64>>,
-    /// When its own confirmations became durable, and up to where: another of its class may be ahead of it.
+    /// When this session's confirmations became durable, and up to which entry. Another session of its class may be
+    /// ahead.
     saved: BTreeMap<ConversationId, Vec<(u64, u64)>>,
 }
 
@@ -133,15 +133,15 @@ struct Tag {
     stored: Option<u64>,
 }
 
-/// Something said once, or once more.
+/// One attempt to send a submission.
 #[derive(Debug)]
 pub(crate) struct Send {
     pub(crate) session: SessionId,
     pub(crate) tag: u64,
     pub(crate) at: u64,
-    /// The two were friends already: it cannot be refused.
+    /// The submission cannot be refused, for example because the two accounts are friends.
     pub(crate) allowed: bool,
-    /// The client waits for an answer.
+    /// The client expects a response.
     pub(crate) owed: bool,
 }
 
@@ -152,12 +152,12 @@ pub struct Checker {
     sessions: Vec<SessionHistory>,
     by_id: HashMap<SessionId, usize>,
     tags: BTreeMap<u64, Tag>,
-    /// What was said, in order.
+    /// All send attempts, in order.
     sends: Vec<Send>,
-    /// When a session first had an answer to what it said.
+    /// When a session first received a response to each submission.
     answers: HashMap<(SessionId, u64), u64>,
     members: BTreeSet<Member>,
-    /// When each class of devices had logged in for the first time, completely: from then on it is owed everything.
+    /// When each device class completed its first login. It must receive every later entry.
     listed: BTreeMap<Member, u64>,
     trouble: Trouble,
     told: Told,
@@ -193,7 +193,7 @@ impl Checker {
         self.violations.push(Violation { invariant, at, what });
     }
 
-    /// Until then things may take longer.
+    /// Records a period of faults, during which latency limits do not apply.
     pub(crate) fn trouble(&mut self, from: u64, until: u64) {
         self.trouble.add(from, until);
     }
@@ -218,12 +218,12 @@ impl Checker {
         self.sends.push(send);
     }
 
-    /// A session had its echo, or another answer.
+    /// Records that a session received its echo (send acknowledgement) or another response.
     pub(crate) fn answered(&mut self, now: u64, tag: u64, session: SessionId) {
         self.answers.entry((session, tag)).or_insert(now);
     }
 
-    /// Only a block is a reason to refuse a pre-authorised message.
+    /// Records a refusal. A pre-authorised message may be refused only because of a block.
     pub(crate) fn refused(&mut self, now: u64, tag: u64) {
         self.busy(tag);
         let was_blocked = |id| {
@@ -240,7 +240,7 @@ impl Checker {
         }
     }
 
-    /// Nothing was sent, so nothing may be stored: as a refusal.
+    /// Records a busy response. Like a refusal, it promises that this attempt is not stored.
     pub(crate) fn busy(&mut self, tag: u64) {
         if let Some(tag) = self.tags.get_mut(&tag) {
             tag.refused += 1;
@@ -269,14 +269,14 @@ impl Checker {
         });
     }
 
-    /// The client's end of a session.
+    /// Records that the client closed a session.
     pub(crate) fn session_left(&mut self, now: u64, session: SessionId) {
         if let Some(history) = self.by_id.get(&session).map(|place| &mut self.sessions[*place]) {
             history.until.get_or_insert(now);
         }
     }
 
-    /// The node's end of a session.
+    /// Records that the node closed a session.
     pub(crate) fn session_dropped(&mut self, now: u64, session: SessionId) {
         self.session_left(now, session);
         if let Some(history) = self.by_id.get(&session).map(|place| &mut self.sessions[*place]) {
@@ -284,13 +284,13 @@ impl Checker {
         }
     }
 
-    /// Two accounts are friends from the start.
+    /// Records that two accounts are friends at the start of the run.
     pub(crate) fn friends(&mut self, conversation: ConversationId, one: usize, other: usize) {
         let held = self.conversations.entry(conversation).or_default();
         held.relations = Relations::friends(one, other);
     }
 
-    /// An account is in a room from the start.
+    /// Records that an account is a room member at the start of the run.
     pub(crate) fn in_room(&mut self, conversation: ConversationId, account: usize) {
         let held = self.conversations.entry(conversation).or_default();
         held.members.get_or_insert_default().insert(account);
@@ -347,7 +347,7 @@ impl Checker {
         }
     }
 
-    /// A message was revoked or burnt: nobody is owed it any more.
+    /// Records that a message was revoked or burnt, so it need not be delivered.
     pub(crate) fn erased(&mut self, now: u64, conversation: &ConversationId, seq: u64) {
         let held = self.conversations.entry(*conversation).or_default();
         match held.entries.get_mut(seq as usize - 1) {
@@ -362,7 +362,7 @@ impl Checker {
         }
     }
 
-    /// The account's list names a class of its devices from now on.
+    /// Records that a device class was added to its account's list.
     pub(crate) fn class_listed(&mut self, now: u64, member: Member) {
         self.listed.entry(member).or_insert(now);
     }
@@ -378,8 +378,8 @@ impl Checker {
         cursors.insert(member, vec![(now, cursor)]);
     }
 
-    /// A cursor moves only over what the client confirmed, and what needs no confirmation: the account is not shown it, or
-    /// another device has told of it.
+    /// Checks that a cursor passes only entries that the client confirmed, or that need no confirmation: entries hidden
+    /// from the account, and notices that another device has confirmed.
     pub(crate) fn cursor_moved(&mut self, now: u64, conversation: ConversationId, member: Member, to: u64) {
         let held = self.conversations.entry(conversation).or_default();
         let moves = held.cursors.entry(member).or_default();
@@ -419,14 +419,14 @@ impl Checker {
         held.confirmed.entry(member).or_default().insert(seq);
     }
 
-    /// What a session had its client confirm is durable up to a place, whoever moved the cursor there.
+    /// Records that a session's confirmations are durable up to `to`, whichever session moved the cursor.
     pub(crate) fn saved(&mut self, now: u64, session: SessionId, conversation: ConversationId, to: u64) {
         if let Some(history) = self.by_id.get(&session).map(|place| &mut self.sessions[*place]) {
             history.saved.entry(conversation).or_default().push((now, to));
         }
     }
 
-    /// A node sends an entry although the line of its client has not taken it from the time before.
+    /// Reports a node that resends an entry while the previous copy is still queued on the connection.
     pub(crate) fn sent_on_top(
         &mut self,
         now: u64,

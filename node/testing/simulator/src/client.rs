@@ -1,4 +1,5 @@
-//! Clients: they come and go, write, confirm or do not, and say again what they got no answer to.
+//! Simulated clients. They connect, disconnect, send, confirm or fail to confirm, and resend unacknowledged
+//! submissions.
 
 mod quarrel;
 mod receive;
@@ -18,17 +19,17 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::{MIRROR, World};
 
-/// Classes of devices.
+/// Device classes.
 const TELEPHONE: i8 = 1;
 const LAPTOP: i8 = 2;
 const TABLET: i8 = 3;
 
-/// Which of them share a cursor.
+/// Returns the device classes that share a cursor.
 pub(crate) fn cursor_sets() -> CursorSets {
     CursorSets::shared(&[vec![LAPTOP, TABLET]])
 }
 
-/// So many messages a client keeps in mind, to erase one of them.
+/// Number of recent messages that a client keeps as candidates for erasure.
 const SEEN_MAX: usize = 8;
 
 /// A message that reached a client.
@@ -40,16 +41,16 @@ struct Seen {
     own: bool,
 }
 
-/// How a client treats what has to be confirmed; for one session.
+/// How a client confirms deliveries during one session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manners {
-    /// Always, soon.
+    /// Confirms promptly.
     Good,
-    /// Sometimes.
+    /// Confirms only some deliveries.
     Careless,
-    /// Never.
+    /// Never confirms.
     Mute,
-    /// Always, but its line takes seconds for each frame.
+    /// Always confirms, but its connection takes seconds for each frame.
     Slow,
 }
 
@@ -61,29 +62,29 @@ pub(crate) enum Line {
 }
 
 pub(crate) struct Client {
-    /// Its account, and the class under which it is kept what was delivered to it.
+    /// Its account, and the class under which its cursors are stored.
     pub(crate) member: Member,
-    /// Its own class.
+    /// Its actual device class.
     pub(crate) device: DeviceClass,
     pub(crate) line: Line,
     pub(crate) session: SessionId,
     pub(crate) node: NodeIndex,
     node_boot: u64,
-    /// Nothing overtakes on a socket.
+    /// Arrival time of the last frame sent, which keeps the socket's frames in order.
     last_sent: u64,
     pub(crate) manners: Manners,
     asks_offline: bool,
     uses_ids: bool,
-    /// Said without an answer, in order.
+    /// Submissions without a response, in order.
     unanswered: BTreeMap<u64, Said>,
     seen: VecDeque<Seen>,
-    /// Actions of an older session do not count.
+    /// Changes with every session, so that actions scheduled for an older one are ignored.
     nonce: u64,
 }
 
 impl Client {
-    /// Every account has a telephone, every third one a laptop, and every sixth one a tablet, which shares the laptop's
-    /// cursor: what one of the two has confirmed the other is not given again.
+    /// Creates the clients. Every account has a telephone, every third a laptop, and every sixth a tablet. The tablet
+    /// shares the laptop's cursor, so an entry that one has confirmed is not delivered to the other.
     pub(crate) fn of_accounts(count: usize, with_tablets: bool, random: &mut ChaCha8Rng) -> Vec<Self> {
         let mut clients = Vec::new();
         for account in 0..count {
@@ -117,17 +118,17 @@ impl Client {
         }
     }
 
-    /// Whether its account has had another device before.
+    /// Returns whether it is an additional device of its account.
     pub(crate) fn is_second(&self) -> bool {
         self.device.0 != TELEPHONE
     }
 
-    /// Whether it is connected to a node, or trying.
+    /// Returns whether it is connected or connecting to `node`.
     pub(crate) fn is_at(&self, node: NodeIndex) -> bool {
         self.line != Line::Offline && self.node == node
     }
 
-    /// Whether everything handed to this session will be confirmed soon.
+    /// Returns whether this session confirms every delivery promptly.
     pub(crate) fn confirms(&self) -> bool {
         self.manners == Manners::Good
     }
@@ -213,7 +214,7 @@ impl World {
         self.client_later(client, 5 * SECOND, ClientAction::GiveUpLogin);
     }
 
-    /// Leaves, or finds the line dead; comes back after a while.
+    /// Closes the connection, or handles its loss, and schedules a reconnect.
     fn hang_up(&mut self, client: ClientIndex, node_learns: bool) {
         let one = &mut self.clients[client];
         if one.line == Line::Offline {
@@ -224,7 +225,7 @@ impl World {
         let (node, boot, session) = (one.node, one.node_boot, one.session);
         self.checker.session_left(self.now, session);
         if node_learns {
-            // Mostly at once, sometimes only by a timeout.
+            // The node usually notices at once, but sometimes only after a timeout.
             let slow = self.chance(0.15);
             let after = if slow {
                 self.between(SECOND, 15 * SECOND)
@@ -262,7 +263,7 @@ impl World {
         );
     }
 
-    /// Something of its own accord, again and again.
+    /// Performs random user actions and schedules the next round.
     fn act(&mut self, client: ClientIndex) {
         if self.clients[client].line != Line::Online || self.calm {
             return;
@@ -275,7 +276,7 @@ impl World {
         let peer = self.random.random_range(0..self.accounts.len());
         if peer != me {
             let burst = if self.chance(0.2) { self.between(3, 12) } else { 1 };
-            // Strangers are sometimes written to: that is refused.
+            // Occasionally write to a non-friend, which is refused.
             let vouched = self.chance(0.1);
             if vouched || self.are_friends(me, peer) || self.chance(0.05) {
                 for _ in 0..burst {
@@ -294,7 +295,7 @@ impl World {
         }
         if self.chance(0.1) {
             let told = self.random.random_range(0..self.accounts.len());
-            // The session that asks stands for none of the receiver's.
+            // The requesting session must not belong to the recipient.
             if told != me {
                 self.say_new(client, told, Operation::System);
             }
@@ -304,7 +305,7 @@ impl World {
         self.client_later(client, after, ClientAction::Act);
     }
 
-    /// Says something in a room, mostly; now and then somebody comes or goes, or is made to.
+    /// Sends a room message or, less often, changes a membership.
     fn act_in_room(&mut self, client: ClientIndex) {
         let me = self.clients[client].member.account;
         let room = self.random.random_range(0..self.rooms.len());
@@ -313,7 +314,7 @@ impl World {
         let (operation, target) = match self.random.random_range(0..100) {
             _ if quarrels => self.quarrel_in_room(me, other),
             0..80 => (RoomOperation::Message, me),
-            // The session that asks stands for none of those concerned.
+            // The requesting session must not belong to the affected account.
             80..93 if room == MIRROR && other != me => {
                 let comes = self.random.random_bool(0.6);
                 let operation = if comes {
@@ -337,7 +338,7 @@ impl World {
         }
     }
 
-    /// Takes back or burns one of the messages seen last, whether or not somebody did before.
+    /// Revokes or burns a recent message, which may already be erased.
     fn erase(&mut self, client: ClientIndex) {
         let seen = self.clients[client].seen.len();
         if seen > 0 {
@@ -364,7 +365,7 @@ impl World {
         placement::direct_conversation(&self.accounts[one], &self.accounts[other])
     }
 
-    /// Where something said goes.
+    /// Returns the conversation that a submission goes to.
     pub(crate) fn conversation_said(&self, account: usize, said: &Said) -> ConversationId {
         match said.room {
             Some(room) => self.rooms[room],
@@ -407,7 +408,7 @@ impl World {
     fn say(&mut self, client: ClientIndex, said: Said) {
         if self.clients[client].line == Line::Online {
             let session = self.clients[client].session;
-            // What changes relations is not answered by an echo, nor is a change of a room, so it is not said again.
+            // Changes to relations and rooms have no echo, so they are not resent.
             let told = match said.operation {
                 Operation::Room(operation) => operation == RoomOperation::Message,
                 Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount => false,
@@ -422,7 +423,7 @@ impl World {
                 _ if self.is_fickle(me, said.peer) => false,
                 Operation::AddFriend => true,
                 Operation::Message => said.vouched || self.are_friends(me, said.peer),
-                // Somebody else may have been faster.
+                // A concurrent operation may cause a refusal.
                 _ => false,
             };
             self.checker.sent(Send {

@@ -1,4 +1,4 @@
-//! Databases with locks, commits that fail, and outcomes nobody learns.
+//! Simulated databases, with locks, failed commits and commits of unknown outcome.
 
 pub(crate) mod fence;
 mod statement;
@@ -22,7 +22,7 @@ use crate::event::{Asker, DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex
 use crate::world::World;
 use tim_core::home::RequestId;
 
-/// A conversation as committed.
+/// The committed state of a conversation.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Row {
     pub(crate) state: ConversationState,
@@ -31,7 +31,7 @@ pub(crate) struct Row {
     by_key: BTreeMap<MessageKey, usize>,
     by_client: BTreeMap<(AccountId, i64), Vec<usize>>,
     members: BTreeMap<Member, Seq>,
-    /// What accounts are to it, if it is a room.
+    /// The membership rows, if it is a room.
     pub(crate) standings: BTreeMap<AccountId, RoomMember>,
 }
 
@@ -49,7 +49,7 @@ impl Row {
         self.hashes.push(hash);
     }
 
-    /// The stored entries that submissions might be.
+    /// Returns the stored entries that the batch's submissions may duplicate.
     fn known(&self, batch: &ConversationBatch) -> Vec<KnownEntry> {
         let mut places: BTreeSet<usize> = BTreeSet::new();
         for submission in &batch.submissions {
@@ -62,7 +62,7 @@ impl Row {
         places.into_iter().map(|place| self.known_at(place)).collect()
     }
 
-    /// The stored entries that submissions erase.
+    /// Returns the stored entries that the batch's submissions erase.
     fn targets(&self, batch: &ConversationBatch) -> Vec<KnownEntry> {
         let targets = batch
             .submissions
@@ -79,7 +79,7 @@ impl Row {
         KnownEntry::of(&self.entries[place], self.hashes[place])
     }
 
-    /// The rows of the accounts that what is asked of a room concerns.
+    /// Returns the membership rows of the accounts that the batch affects.
     fn concerned(&self, batch: &ConversationBatch) -> Vec<RoomMember> {
         let accounts: BTreeSet<AccountId> = batch
             .submissions
@@ -92,14 +92,14 @@ impl Row {
             .collect()
     }
 
-    /// What an account sees of it, if it is a room.
+    /// Returns the ranges of entries visible to an account, if this is a room.
     fn windows(&self, account: &AccountId) -> Option<Windows> {
         self.state.room.as_ref()?;
         let row = self.standings.get(account);
         Some(row.map_or_else(Windows::default, |row| row.windows.clone()))
     }
 
-    /// The last entry that an account sees.
+    /// Returns the last entry that is visible to an account.
     fn head_for(&self, account: &AccountId) -> Seq {
         match self.windows(account) {
             Some(windows) => windows.last_shown(self.state.head),
@@ -107,7 +107,7 @@ impl Row {
         }
     }
 
-    /// Its body is gone, what a retry is recognised by stays.
+    /// Erases an entry's body, but keeps the fields that identify a retry.
     fn erase(&mut self, seq: Seq) {
         let place = usize::try_from(seq.0)
             .ok()
@@ -130,14 +130,14 @@ impl Row {
             .collect()
     }
 
-    /// Notices that a member need not be told.
+    /// Returns the notices that need not be delivered to a member.
     fn settled(&self, member: Member, accounts: &[AccountId]) -> SettledNotices {
         let (account, class) = (&accounts[member.account], DeviceClass(member.class));
         SettledNotices::of(&self.cursors(accounts), account, class, self.state.relations)
     }
 
-    /// A member's cursor, and whether its row has just been made: only a class that logs in for the first time gets one
-    /// before it has confirmed anything, and none where nothing was said.
+    /// Returns a member's cursor, and whether its row was just created. Only a class at its first login gets a row
+    /// before it has confirmed anything, and only in a conversation with entries.
     fn cursor(&mut self, member: Member, is_new: bool, accounts: &[AccountId]) -> (Seq, bool) {
         if let Some(cursor) = self.members.get(&member) {
             return (*cursor, false);
@@ -163,7 +163,7 @@ pub(crate) struct Waiting {
 
 pub(crate) struct Database {
     pub(crate) name: DatabaseName,
-    /// With one home per database it has one writer at a time, as SQLite; otherwise locks per conversation.
+    /// With one home per database there is a single writer, as in SQLite. Otherwise locks are per conversation.
     pub(crate) homes: HomePlacement,
     pub(crate) fences: BTreeMap<Slot, Fence>,
     /// The change table.
@@ -172,7 +172,7 @@ pub(crate) struct Database {
     pub(crate) copied: usize,
     rows: BTreeMap<ConversationId, Row>,
     lists: BTreeMap<usize, BTreeSet<ConversationId>>,
-    /// Classes of devices that have logged in, of the accounts whose lists are here.
+    /// The device classes that have logged in, for the accounts whose lists are stored here.
     classes: BTreeSet<Member>,
     transactions: BTreeMap<u64, Transaction>,
     waiting: VecDeque<Waiting>,

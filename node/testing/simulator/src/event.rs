@@ -1,4 +1,4 @@
-//! Everything that can happen.
+//! The events of the chat simulation.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(crate) type DatabaseIndex = usize;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
-    /// A message reaches a node. `epoch` is the stream's; `None` for one that travels alone.
+    /// A message reaches a node. `epoch` is that of its stream, or `None` for an unordered message.
     Peer {
         from: NodeIndex,
         to: NodeIndex,
@@ -41,7 +41,7 @@ pub(crate) enum Event {
         boot: u64,
         session: SessionId,
     },
-    /// An observer's opinion about a node may have to change.
+    /// An observer re-evaluates whether a node is alive.
     Opinion {
         observer: NodeIndex,
         subject: NodeIndex,
@@ -61,7 +61,7 @@ pub(crate) enum Event {
         session: SessionId,
         frame: ClientFrame,
     },
-    /// The node notices that a socket is gone.
+    /// The node notices that a socket has closed.
     SocketGone {
         node: NodeIndex,
         boot: u64,
@@ -83,7 +83,7 @@ pub(crate) enum Event {
     Probe,
 }
 
-/// Who asks a database; the answer goes to this life of the node only.
+/// The node that queries a database. Only this boot of it receives the response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asker {
     pub(crate) node: NodeIndex,
@@ -100,11 +100,11 @@ pub(crate) enum DatabaseEvent {
     },
     /// Its commit arrives.
     Commit { transaction: u64, tries: u32 },
-    /// The database ends it, or the connection is found dead.
+    /// The database aborts the transaction or detects a dead connection.
     Abort { transaction: u64 },
-    /// A commit that was under way when the connection broke.
+    /// A commit that was in flight when the connection broke.
     LateCommit { transaction: u64 },
-    /// Anything else: one statement.
+    /// A single statement outside a batch.
     Statement { asker: Asker, statement: Statement },
 }
 
@@ -128,18 +128,18 @@ pub(crate) enum Statement {
         from: Seq,
         to: Seq,
     },
-    /// The list of an account's conversations, and whether a class of its devices is new to it.
+    /// Reads an account's conversations, and whether a device class is new to the account.
     List { search: u64, member: Member },
-    /// Cursor and head of listed conversations; a class that is new gets its cursors there.
+    /// Reads the cursor and head of each conversation, and creates cursors for a new class.
     Positions {
         search: u64,
         member: Member,
         is_new: bool,
         conversations: Vec<ConversationId>,
     },
-    /// Names a class in its account's list.
+    /// Adds a device class to its account's list.
     ListClass { search: u64, member: Member },
-    /// Puts a conversation on an account's list.
+    /// Adds a conversation to an account's list.
     Enlist {
         session: SessionId,
         account: usize,
@@ -147,7 +147,7 @@ pub(crate) enum Statement {
     },
 }
 
-/// An account and a class of its devices.
+/// An account and one of its device classes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Member {
     pub(crate) account: usize,
@@ -194,14 +194,13 @@ pub(crate) enum DatabaseReply {
     },
 }
 
-/// An account's list, as one of its classes of devices needs it.
+/// An account's conversations, and whether the requesting device class is new.
 #[derive(Debug, Clone)]
 pub(crate) struct Listed {
     pub(crate) conversations: Vec<ConversationId>,
     pub(crate) is_new: bool,
 }
 
-/// What a fetch found.
 #[derive(Debug, Clone)]
 pub(crate) struct Fetched {
     pub(crate) position: Position,
@@ -209,12 +208,12 @@ pub(crate) struct Fetched {
     pub(crate) skip: Option<(Seq, Seq)>,
 }
 
-/// What a client asks a conversation; `tag` is the text, unique per thing said.
+/// A client's submission. `tag` is unique, and serves as the message body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Said {
     pub(crate) tag: u64,
     pub(crate) peer: usize,
-    /// To which room, if not to the peer alone.
+    /// The target room, or `None` for a direct conversation.
     pub(crate) room: Option<usize>,
     pub(crate) operation: Operation,
     pub(crate) client_id: Option<i64>,
@@ -231,7 +230,7 @@ pub(crate) enum ClientFrame {
     Confirm(u32),
     AskOffline,
     Ping,
-    /// Its connection has taken what came before the question: no frame, and not the client's doing.
+    /// The transport acknowledges the frames before a receipt request. The client application does not send this.
     Receipt(u32),
 }
 
@@ -243,7 +242,7 @@ pub(crate) enum NodeFrame {
         conversation: ConversationId,
         entry: Arc<Entry>,
     },
-    /// Written on another device; behind it the question whether it has arrived.
+    /// An entry sent from another device of the account, followed by a receipt request.
     Copy {
         sync_id: u32,
         conversation: ConversationId,
@@ -254,7 +253,7 @@ pub(crate) enum NodeFrame {
         entries: Vec<(ConversationId, Arc<Entry>)>,
     },
     OfflineEnd,
-    /// The system has told somebody.
+    /// Acknowledges a system message.
     Told {
         tag: u64,
     },
@@ -267,7 +266,7 @@ pub(crate) enum NodeFrame {
 }
 
 impl NodeFrame {
-    /// What a client, or its connection, has to confirm, and under which number.
+    /// Returns the sync ID and the entries that the client or its connection must confirm.
     pub(crate) fn to_confirm(&self) -> Option<(u32, Vec<(ConversationId, Seq)>)> {
         match self {
             Self::Entry {
@@ -292,13 +291,13 @@ impl NodeFrame {
 #[derive(Debug, Clone)]
 pub(crate) enum ClientAction {
     Connect,
-    /// Nothing came of the login.
+    /// The login has timed out.
     GiveUpLogin,
-    /// Something of its own accord.
+    /// A random user action.
     Act,
     Ping,
     Leave,
-    /// The socket broke.
+    /// The connection was lost.
     Disconnected,
     Confirm {
         sync_id: u32,
@@ -313,13 +312,13 @@ pub(crate) enum ClientAction {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Fault {
-    /// The weather changes between quiet and storm.
+    /// Starts or ends a storm: a period in which faults are injected.
     Weather {
         storm: bool,
     },
-    /// Another link is the slow one.
+    /// Picks another link to be slow.
     SlowLink,
-    /// Something happens in the storm.
+    /// Injects a random fault during a storm.
     Strike,
     Stop {
         node: NodeIndex,
@@ -339,6 +338,6 @@ pub(crate) enum Fault {
     DatabaseWell {
         database: DatabaseIndex,
     },
-    /// No fault any more; everybody comes online and stays.
+    /// Starts the final fault-free phase, in which every client connects and stays online.
     Calm,
 }

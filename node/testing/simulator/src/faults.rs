@@ -1,4 +1,4 @@
-//! The weather: quiet and storm in turn, and what strikes in the storm.
+//! Fault injection. Storms, in which random faults occur, alternate with quiet periods.
 
 use rand::Rng;
 use tim_core::conversation::Operation;
@@ -12,16 +12,16 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
-/// How long after a fault its consequences may be felt.
+/// How long a fault may still have effects after it ends.
 const AFTERMATH: u64 = 8 * SECOND;
 
-/// A node that was stopped for longer finds itself late.
+/// A node that was stopped for this long detects that it has stalled.
 const LATE_AFTER: u64 = 3 * SECOND;
 
-/// Pairs that become friends at the same time.
+/// Number of friendship races that one fault starts.
 const RACES_AT_ONCE: usize = 3;
 
-/// Who may become friends in the middle of a fault, and where.
+/// Two accounts that become friends during a fault, their clients, and their conversation's home node.
 #[derive(Debug, Clone, Copy)]
 struct Race {
     accounts: (usize, usize),
@@ -140,7 +140,7 @@ impl World {
         self.reachability_changed();
         self.checker.trouble(self.now, self.now + away + AFTERMATH);
         self.later(away, Event::Fault(Fault::Wake { node, boot }));
-        // Some clients lose patience.
+        // Some clients time out and disconnect.
         let clients: Vec<_> = self.nodes[node]
             .sessions
             .values()
@@ -154,7 +154,8 @@ impl World {
         }
     }
 
-    /// What was held up is handled as fast as it can be; the node notices somewhere on the way that it is late.
+    /// Resumes a stopped node, which handles its queued events at once. After a long stop it detects the stall at a
+    /// random point among them.
     fn wake(&mut self, node: NodeIndex, boot: u64) {
         if self.nodes[node].boot != boot || self.nodes[node].status != Status::Stopped {
             return;
@@ -185,7 +186,7 @@ impl World {
         }
     }
 
-    /// Cuts one link; gossip finds a way around.
+    /// Cuts one link. Gossip still works through other nodes.
     fn partition(&mut self, one: NodeIndex) {
         let other = (one + self.random.random_range(1..self.nodes.len())) % self.nodes.len();
         self.cut(one, other);
@@ -210,7 +211,7 @@ impl World {
         self.later(away, Event::Fault(Fault::Heal { one, other }));
     }
 
-    /// One link after the other is slow for a while, in quiet times too: that is no trouble, only slower.
+    /// Slows one link at a time, also in quiet periods. This does not relax the checker's latency limits.
     fn slow_link(&mut self) {
         let one = self.random.random_range(0..self.nodes.len());
         let other = (one + self.random.random_range(1..self.nodes.len())) % self.nodes.len();
@@ -235,8 +236,8 @@ impl World {
         self.later(length, Event::Fault(Fault::DatabaseWell { database }));
     }
 
-    /// Two strangers become friends while one of them writes already, and their home is stopped in the middle: for so
-    /// short that it goes on as if nothing had been, though others have asked the next home meanwhile.
+    /// Makes two accounts friends while one already sends a message, and stops their home node midway. The stop is too
+    /// short for the home to detect, but long enough for other nodes to fail over to the next home.
     fn race_for_friendship(&mut self) {
         let Some((place, race)) = self.find_race() else {
             return;
@@ -257,13 +258,14 @@ impl World {
             let after = start + self.between(0, lag + 15 * MILLISECOND);
             let away = self.between(SOONEST_SUSPICION, LATE_AFTER);
             self.later(after, Event::Fault(Fault::Stop { node: home, away }));
-            // Of all nodes that of the eager one notices first: its message is at the next home before the friendship.
+            // The sender's node detects the failure first, so its message reaches the next home before the friendship
+            // does.
             let (observer, subject) = (self.clients[first].node, home);
             self.later(after + SOONEST_SUSPICION, Event::Opinion { observer, subject });
         }
     }
 
-    /// Strangers whose sessions and home are on three nodes, if there are such; else any that are online.
+    /// Finds two online non-friends, preferably with their sessions and their home on three different nodes.
     fn find_race(&self) -> Option<(usize, Race)> {
         let of = |(one, other): (usize, usize)| {
             let clients = (self.online(one)?, self.online(other)?);
@@ -295,7 +297,7 @@ impl World {
         races.find(|(_, race)| apart(race)).or(Some(any))
     }
 
-    /// A client of the account that is logged in.
+    /// Returns a logged-in client of the account.
     pub(crate) fn online(&self, account: usize) -> Option<ClientIndex> {
         self.clients
             .iter()
@@ -306,7 +308,7 @@ impl World {
         self.calm = true;
         self.storm = false;
         for client in 0..self.clients.len() {
-            // Everybody comes once more, behaves, and stays.
+            // Every client reconnects once more, then confirms everything and stays online.
             let action = match self.clients[client].line {
                 Line::Offline => ClientAction::Connect,
                 Line::LoggingIn | Line::Online => ClientAction::Leave,

@@ -1,9 +1,11 @@
-//! Seeded simulation of several nodes, with a checker of the invariants.
+//! Deterministic simulation of several nodes, with an invariant checker.
 //!
-//! Nodes made of the pure machines of `tim-core`, clients, databases with locks and unknown outcomes, a network
-//! with streams and datagrams, and a membership whose views differ for a while, all in virtual time out of one
-//! event queue. Every choice comes from one seeded generator, so a seed reproduces a run exactly.
-//! The [`checker`] shares no code with the machines: it knows what clients saw and what is in the databases.
+//! Nodes are built from the sans-I/O state machines of `tim-core`. Clients, databases (with locks and unknown commit
+//! outcomes), the network (streams and datagrams) and membership (with temporarily different views) are models. All run
+//! in virtual time from one event queue, and every choice comes from one seeded generator, so a seed reproduces a run
+//! exactly.
+//!
+//! The [`checker`] shares no code with the state machines. It observes only the clients and the databases.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -11,8 +11,8 @@ use clap::Parser;
 use tim_simulator::checker::Violation;
 use tim_simulator::{Mutation, Options, Part, Report, datacenters, moving, run, streaming};
 
-/// Runs nodes, clients and databases in virtual time, seed after seed, and holds the invariants against them: people who
-/// chat, a range that moves while it is written to, a live stream, and several data centres.
+/// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat, a range
+/// that moves under writes, a live stream, and several data centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {
@@ -22,16 +22,16 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Virtual minutes per seed; the last two are calm.
+    /// Virtual minutes per seed; the last two have no faults.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(3..=600))]
     minutes: u64,
     /// Plant a bug, and stop at the first seed that finds it.
     #[arg(long, value_parser = parse_mutation)]
     mutation: Option<Mutation>,
-    /// Run this seed alone and print everything that happens.
+    /// Run only this seed and print every event.
     #[arg(long)]
     trace: Option<u64>,
-    /// Seeds run at the same time.
+    /// How many seeds to run in parallel.
     #[arg(long, default_value_t = 2)]
     threads: u64,
     /// Simulate only the data centres.
@@ -60,7 +60,7 @@ fn parse_mutation(name: &str) -> Result<Mutation, String> {
     })
 }
 
-/// What one seed came to. A planted bug is in one of the parts only.
+/// The reports of one seed. With a planted bug, only the part that contains it runs.
 #[derive(Debug)]
 struct Outcome {
     seed: u64,
@@ -95,7 +95,7 @@ impl Outcome {
     }
 }
 
-/// What many runs came to.
+/// Totals over all seeds.
 #[derive(Debug, Default)]
 struct Sum {
     runs: u64,

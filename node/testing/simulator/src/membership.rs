@@ -1,4 +1,4 @@
-//! A model of gossip: every node has its own opinion about every other, formed with a delay.
+//! A model of gossip membership: each node learns of every other node's state with a delay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
-/// A node that is gone is believed to be alive for at least so long.
+/// Shortest time until a failed node is marked as failed.
 pub(crate) const SOONEST_SUSPICION: u64 = SECOND;
 
 pub(crate) struct Views {
     zones: Vec<String>,
-    /// Which life of each other node a node believes in.
+    /// For each observer and node, the boot that the observer considers alive.
     opinions: Vec<Vec<Option<u64>>>,
-    /// One object per set of nodes, so that its table of shards is made once.
+    /// Caches one view per set of nodes, so that its shard table is built once.
     known: BTreeMap<ViewHash, Arc<View>>,
     /// When a view last changed anywhere.
     pub(crate) changed_at: u64,
@@ -57,12 +57,12 @@ impl Views {
 }
 
 impl World {
-    /// The view of a node as its opinions are now.
+    /// Returns a node's current view.
     pub(crate) fn view_of(&mut self, observer: NodeIndex) -> Arc<View> {
         self.views.build(&self.names, observer, self.options.has_load())
     }
 
-    /// Something about a node's reachability changed: everybody forms an opinion after a while.
+    /// Schedules a delayed update for every observer whose view no longer matches reachability.
     pub(crate) fn reachability_changed(&mut self) {
         for observer in 0..self.nodes.len() {
             for subject in 0..self.nodes.len() {
@@ -71,7 +71,7 @@ impl World {
                 if observer == subject || believed == true_life {
                     continue;
                 }
-                // Joining spreads quickly, death is only noticed after suspicion.
+                // A join spreads quickly, but a failure is detected only after the suspicion timeout.
                 let after = if true_life.is_some() {
                     self.between(100 * MILLISECOND, 1_500 * MILLISECOND)
                 } else {
@@ -84,7 +84,7 @@ impl World {
 
     pub(crate) fn opinion(&mut self, observer: NodeIndex, subject: NodeIndex) {
         if self.nodes[observer].status != Status::Up {
-            // It forms its opinions anew when it is back.
+            // The node re-evaluates all members when it resumes.
             return;
         }
         let life = self.life_seen_by(observer, subject);
@@ -106,7 +106,7 @@ impl World {
         self.view_changed(observer, view);
     }
 
-    /// A node that starts joins before it serves: it knows whom it reaches.
+    /// Gives a starting node an accurate view, because it joins before it serves.
     pub(crate) fn join(&mut self, node: NodeIndex, boot: u64) {
         for subject in 0..self.nodes.len() {
             self.views.opinions[node][subject] = self.life_seen_by(node, subject);
@@ -115,7 +115,7 @@ impl World {
         self.views.changed_at = self.now;
     }
 
-    /// Directly, or over a third node that reaches both.
+    /// Returns the subject's boot if the observer reaches it, directly or through a third node.
     fn life_seen_by(&self, observer: NodeIndex, subject: NodeIndex) -> Option<u64> {
         if observer == subject {
             return Some(self.nodes[subject].boot);

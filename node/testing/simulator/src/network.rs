@@ -1,5 +1,5 @@
-//! The network between nodes: ordered streams that break, and messages that travel alone and may be lost, doubled
-//! or overtaken.
+//! The network between nodes: ordered streams that can break, and single messages that can be lost, duplicated or
+//! reordered.
 
 use rand::Rng;
 use tim_core::engine::{Input, PeerMessage};
@@ -9,19 +9,19 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
-/// Of a hundred changes so many reach the replica that follows late, and by how much at most: its node has other things to
-/// do. Longer than most look-ups after a login, far shorter than what repairs a registry.
+/// Percentage of presence changes that reach the secondary replica late, by up to [`LATE_MAX`]. That delay is longer
+/// than most lookups after a login, and far shorter than a registry repair.
 const LATE_CHANGES: u32 = 20;
 const LATE_MAX: u64 = SECOND;
 
 /// One direction of a link.
 #[derive(Debug, Clone, Copy, Default)]
 struct Stream {
-    /// Raised by every break; what was sent under an older one is lost.
+    /// Incremented whenever the stream breaks. Messages sent under an older epoch are lost.
     epoch: u64,
-    /// Nothing overtakes on a stream.
+    /// Arrival time of the last message, which keeps the stream in order.
     last_arrival: u64,
-    /// The sender will be told of a break that it has not noticed yet.
+    /// Whether a notification of a break is already scheduled for the sender.
     telling: bool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Network {
     count: usize,
     streams: Vec<Stream>,
     cut: Vec<bool>,
-    /// The link that is slow just now, both ways, and by how much.
+    /// The link that is currently slow in both directions, and its added latency.
     slow: Option<(NodeIndex, NodeIndex, u64)>,
 }
 
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// What is on its way between two nodes is lost; both ends notice after a while.
+    /// Drops the stream messages in flight between two nodes. Both ends notice after a delay.
     pub(crate) fn break_streams(&mut self, one: NodeIndex, other: NodeIndex, slowest: u64) {
         for (from, to) in [(one, other), (other, one)] {
             self.network.stream(from, to).epoch += 1;
@@ -199,7 +199,7 @@ impl World {
         self.post(at, Input::StreamBroken(self.names[node].clone()));
     }
 
-    /// By how much a replica lags with a change.
+    /// Draws the extra delay of a presence change on its way to a replica.
     fn lag(&mut self, message: &PeerMessage) -> u64 {
         let may = self.options.has_lagging_replicas() && matches!(message, PeerMessage::Replicate(_));
         match may && self.random.random_range(0..100) < LATE_CHANGES {
@@ -208,7 +208,7 @@ impl World {
         }
     }
 
-    /// Mostly under a millisecond, sometimes much more.
+    /// Draws a link latency: usually under a millisecond, occasionally up to 200 ms more.
     fn latency(&mut self, from: NodeIndex, to: NodeIndex) -> u64 {
         let base = self.network.slowness(from, to) + self.random.random_range(100..900);
         match self.random.random_range(0..100) {

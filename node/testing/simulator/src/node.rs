@@ -1,4 +1,4 @@
-//! A node: the machines, and the shell that carries their effects between them.
+//! A simulated node: the state machines, and the shell that carries out their effects.
 
 mod engine_shell;
 mod line;
@@ -24,7 +24,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Up,
-    /// As by SIGSTOP: nothing runs, nothing is lost.
+    /// Suspended as by SIGSTOP: nothing runs, and no state is lost.
     Stopped,
     Down,
 }
@@ -34,21 +34,21 @@ pub(crate) struct NodeSession {
     pub(crate) client: ClientIndex,
     pub(crate) member: Member,
     pub(crate) account: AccountId,
-    /// Nothing overtakes on a socket.
+    /// Arrival time of the last frame sent, which keeps the socket's frames in order.
     pub(crate) last_sent: u64,
-    /// Frames to be confirmed that a slow line has not taken yet.
+    /// Frames that need confirmation and are still queued on a slow connection.
     pub(crate) unwritten: VecDeque<Unwritten>,
     pub(crate) timer: Option<Moment>,
-    /// A friend request that waits for both lists to be durable; later frames wait behind it.
+    /// A friend request that waits until both accounts' lists are durable. Later frames queue behind it.
     pub(crate) enlisting: Option<(Said, Vec<usize>)>,
     pub(crate) waiting_frames: VecDeque<ClientFrame>,
 }
 
-/// A frame that waits for its client's line.
+/// A frame that is queued on a client's connection.
 pub(crate) struct Unwritten {
     pub(crate) sync_id: u32,
     pub(crate) entries: Vec<(ConversationId, Seq)>,
-    /// When the line has taken it.
+    /// When the connection finishes writing it.
     pub(crate) at: u64,
 }
 
@@ -60,9 +60,9 @@ pub(crate) struct Search {
     pub(crate) positions: Vec<Position>,
     /// Conversations that are reported only if they have grown beyond this entry.
     pub(crate) caught_up: BTreeMap<ConversationId, Seq>,
-    /// The class of devices has never logged in, and is to be listed when it has its cursors.
+    /// The device class has never logged in. It is added to the account's list once it has its cursors.
     pub(crate) is_new: bool,
-    /// Nothing is missing so far.
+    /// No query has failed so far.
     pub(crate) complete: bool,
 }
 
@@ -75,21 +75,21 @@ pub(crate) struct Node {
     workers: Vec<Worker>,
     ledger: SharedLedger,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
-    /// Which text a submission under way is.
+    /// The tag of each submission in flight.
     pub(crate) tags: BTreeMap<MessageKey, u64>,
     pub(crate) searches: BTreeMap<u64, Search>,
     pub(crate) last_search: u64,
-    /// What reaches a stopped node is handled when it wakes.
+    /// Events that arrived while the node was stopped. It handles them when it resumes.
     pub(crate) held_up: Vec<Event>,
 }
 
 impl World {
-    /// A node's new life, as its view is.
+    /// Creates a new boot of a node, with its current view.
     pub(crate) fn new_node(&mut self, index: NodeIndex, boot: u64) -> Node {
         let now = self.moment();
         let view = self.view_of(index);
         let mut config = engine::Config::default();
-        // Few conversations are simulated: on half of the nodes two of them are enough for transactions side by side.
+        // There are few conversations, so on half of the nodes two are enough for concurrent transactions.
         if index.is_multiple_of(2) {
             config.home.ready_for_another = 1;
         }
@@ -125,7 +125,7 @@ impl World {
         }
     }
 
-    /// Whether an event for this life of a node may be handled now; a stopped one keeps it for later.
+    /// Returns whether this boot of a node can handle an event. A stopped node queues the event instead.
     pub(crate) fn is_awake(&mut self, node: NodeIndex, boot: u64, event: impl FnOnce() -> Event) -> bool {
         let node = &mut self.nodes[node];
         if node.boot != boot || node.status == Status::Down {
@@ -152,14 +152,14 @@ impl World {
         }
     }
 
-    /// The tag of a body.
+    /// Reads the tag from a message body.
     pub(crate) fn tag_of(body: &[u8]) -> u64 {
         body.first_chunk()
             .map(|bytes| u64::from_be_bytes(*bytes))
             .unwrap_or_default()
     }
 
-    /// The other account of a conversation.
+    /// Returns the two accounts of a direct conversation.
     pub(crate) fn pair_of(&self, conversation: &ConversationId) -> (usize, usize) {
         self.pairs.get(conversation).copied().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! What a run is made of, apart from its seed.
+//! The options of a run, and the planted bugs.
 
 use tim_core::mutation::Mutations;
 use tim_core::presence::DeviceLimits;
@@ -9,44 +9,45 @@ pub const SECOND: u64 = 1_000_000;
 /// One millisecond in the simulator's unit.
 pub const MILLISECOND: u64 = 1_000;
 
-/// A planted bug. The checker has to find each.
+/// A planted bug. The checker must find each one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutation {
-    /// The home acknowledges when it has decided, before the commit.
+    /// The home acknowledges a submission before the commit.
     AcknowledgeBeforeCommit,
     /// The home retries a conflict by itself.
     RetryInHome,
     /// A refusal of a later attempt does not raise the version.
     RefuseWithoutVersion,
-    /// Look-ups go to the replica that only follows.
+    /// Presence lookups go to the secondary replica.
     OtherReplica,
-    /// "Nobody" is remembered.
+    /// A lookup that found no session is cached.
     NobodyCached,
     /// No lookup follows a delivery to cached sessions.
     LocationsTrusted,
-    /// A node ignores gaps in the numbers of its deliveries.
+    /// A node ignores gaps in the sequence numbers of its deliveries.
     MissedGap,
     /// A session's position begins at the message instead of the cursor.
     CursorWithoutBase,
     /// Live messages overtake the backlog.
     LiveBeforeBacklog,
-    /// A writer reads a range's fence and does not hold it until its commit.
+    /// A writer reads a range's fence, but does not lock it until its commit.
     FenceWithoutLock,
-    /// The change table is read as a log: what is removed is forgotten though it changed again.
+    /// A change record is removed even if its row has changed again since the copy.
     ChangesAsLog,
-    /// A copier of an older term goes on writing.
+    /// A copier of an older term keeps writing.
     StaleCopier,
-    /// A subscriber's node passes on every frame of a stream, heard before or not.
+    /// A subscriber's node forwards every frame of a stream, including duplicates.
     HearAnyNumber,
-    /// A pusher's node keeps to a relay that does not answer.
+    /// A pusher's node keeps using a relay that does not respond.
     KeepToRelay,
-    /// A home goes on delivering to whoever was in a room when it began.
+    /// A home keeps delivering to the room members that it first loaded.
     KeepMembers,
-    /// A session forgets that its client waits for the echo of what it has not handed on.
+    /// A session does not record that its client waits for the echo of a stored submission.
     ForgetEchoes,
-    /// Nobody remembers which classes of devices have logged in: each begins where others are wherever it has no cursor.
+    /// Device classes are not recorded, so wherever a class has no cursor it starts at the position of the account's
+    /// other devices.
     ForgetClasses,
-    /// Any frame of a client counts as the confirmation of what the account wrote on its other devices.
+    /// Any client frame counts as confirming the copies of messages sent from the account's other devices.
     BelieveAnyFrame,
     /// A node keeps the sessions that exceed the device limits.
     IgnoreEvictions,
@@ -72,10 +73,10 @@ pub enum Mutation {
     SkipEpochCheck,
 }
 
-/// What a run can be about.
+/// The simulations that a seed can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// People who chat.
+    /// Clients that chat on one cluster.
     Chat,
     /// A range that moves ([`crate::moving`]).
     Moving,
@@ -86,7 +87,6 @@ pub enum Part {
 }
 
 impl Mutation {
-    /// All of them.
     pub const ALL: [Self; 29] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
@@ -119,7 +119,7 @@ impl Mutation {
         Self::SkipEpochCheck,
     ];
 
-    /// Its name on the command line.
+    /// Returns its name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -155,7 +155,7 @@ impl Mutation {
         }
     }
 
-    /// Where it is planted.
+    /// Returns the simulation that contains this bug.
     #[must_use]
     pub fn part(self) -> Part {
         match self {
@@ -172,28 +172,27 @@ impl Mutation {
         }
     }
 
-    /// The bug of a name.
+    /// Parses a command-line name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mutation| mutation.name() == name)
     }
 }
 
-/// What a run is made of.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Everything random comes from it.
+    /// The source of all randomness.
     pub seed: u64,
-    /// Virtual minutes; the last two are calm, so that everything can arrive.
+    /// Virtual minutes. The last two have no faults, so that all deliveries can complete.
     pub minutes: u64,
-    /// A planted bug.
     pub mutation: Option<Mutation>,
     /// Print every event.
     pub trace: bool,
 }
 
 impl Options {
-    /// Ten virtual minutes without a planted bug.
+    /// Returns options for ten virtual minutes without a planted bug.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -204,7 +203,7 @@ impl Options {
         }
     }
 
-    /// The bugs that are planted in the machines themselves.
+    /// Returns the planted bugs that are implemented in `tim-core`.
     #[must_use]
     pub fn core_mutations(&self) -> Mutations {
         #[cfg(not(debug_assertions))]
@@ -227,60 +226,61 @@ impl Options {
         }
     }
 
-    /// Whether people talk in rooms, too. A bug that shows between two is looked for without them: what is said in rooms
-    /// takes time and hides nothing and shows nothing of it.
+    /// Returns whether clients also use rooms. Room traffic only slows the search for a bug that shows in direct
+    /// conversations.
     #[must_use]
     pub(crate) fn has_rooms(&self) -> bool {
         self.mutation
             .is_none_or(|mutation| mutation == Mutation::KeepMembers)
     }
 
-    /// Whether some devices share a cursor; a bug that shows without them is looked for without them, at the seeds that are
-    /// known to find it.
+    /// Returns whether some devices share a cursor. This is off with a planted bug, so that the known seeds keep
+    /// finding it.
     #[must_use]
     pub(crate) fn has_shared_cursors(&self) -> bool {
         self.mutation.is_none()
     }
 
-    /// Whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of the seeds do.
+    /// Returns whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of the seeds
+    /// do.
     pub(crate) fn has_load(&self) -> bool {
         self.mutation.is_none() && self.seed % 4 >= 2
     }
 
-    /// Whether homes deliver to cached sessions, as busy ones do.
+    /// Returns whether homes deliver to cached sessions, as busy ones do.
     pub(crate) fn caches_locations(&self) -> bool {
         self.has_load() || self.mutation == Some(Mutation::LocationsTrusted)
     }
 
-    /// Whether friendships end, people are blocked and a room is private. A bug that shows without is looked for without.
+    /// Returns whether friendships end, accounts are blocked and a room is private. No planted bug needs this.
     #[must_use]
     pub(crate) fn has_quarrels(&self) -> bool {
         self.mutation.is_none()
     }
 
-    /// Whether some devices come for the first time when others have read a lot. A bug that shows without is looked for without,
-    /// at the seeds that are known to find it.
+    /// Returns whether some devices first log in after others have read many messages. This is off with a planted bug
+    /// that does not need it, so that the known seeds keep finding the bug.
     #[must_use]
     pub(crate) fn has_new_devices(&self) -> bool {
         self.mutation
             .is_none_or(|mutation| mutation == Mutation::ForgetClasses)
     }
 
-    /// Whether replicas that follow lag by up to a second now and then. A bug that shows without is looked for without, at the
-    /// seeds that are known to find it.
+    /// Returns whether secondary replicas sometimes lag by up to a second. This is off with a planted bug that does not
+    /// need it, so that the known seeds keep finding the bug.
     #[must_use]
     pub(crate) fn has_lagging_replicas(&self) -> bool {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
     }
 
-    /// Whether the times between storms last minutes and have little traffic. Otherwise the next message, login or fault
-    /// repairs a lost delivery before a periodic check has to.
+    /// Returns whether the periods between storms last minutes and have little traffic. Otherwise the next message,
+    /// login or fault repairs a lost delivery before a periodic check has to.
     pub(crate) fn has_idle_times(&self) -> bool {
         self.mutation
             .map_or(self.seed % 10 == 9, |mutation| mutation == Mutation::MissedGap)
     }
 
-    /// The share of deliveries that are lost without any other fault.
+    /// Returns the share of deliveries that are lost without any other fault.
     pub(crate) fn lost_deliveries(&self) -> Option<f64> {
         if self.has_idle_times() {
             return Some(0.15);
@@ -288,7 +288,8 @@ impl Options {
         (self.mutation.is_none() && self.seed % 2 == 1).then_some(0.01)
     }
 
-    /// Whether ranges are split, moved and merged during the chat. Other planted bugs are looked for without that.
+    /// Returns whether ranges are split, moved and merged during the chat. This is off with a planted bug that does not
+    /// need it.
     pub(crate) fn has_repartitions(&self) -> bool {
         self.mutation
             .is_none_or(|mutation| mutation == Mutation::LateReverseMark)
@@ -304,13 +305,13 @@ impl Options {
         }
     }
 
-    /// When the run ends.
+    /// Returns the time at which the run ends.
     #[must_use]
     pub fn end(&self) -> u64 {
         self.minutes * 60 * SECOND
     }
 
-    /// When the calm begins: no fault any more, every client comes and stays.
+    /// Returns the start of the final phase, which has no faults and in which every client connects and stays online.
     #[must_use]
     pub fn calm(&self) -> u64 {
         self.end().saturating_sub(120 * SECOND).max(self.end() / 2)

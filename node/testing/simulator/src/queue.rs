@@ -1,4 +1,4 @@
-//! The events to come, by time; equal times in the order in which they were scheduled.
+//! The event queue, ordered by time. Events with equal times keep the order in which they were scheduled.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -24,7 +24,7 @@ impl<E> PartialOrd for Scheduled<E> {
 }
 
 impl<E> Ord for Scheduled<E> {
-    /// The heap gives the greatest first: the earliest has to be the greatest.
+    /// Reversed, because `BinaryHeap` is a max-heap and the earliest event must come first.
     fn cmp(&self, other: &Self) -> Ordering {
         (other.at, other.number).cmp(&(self.at, self.number))
     }

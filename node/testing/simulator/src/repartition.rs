@@ -135,7 +135,8 @@ impl World {
         self.repartition_later(after, RepartitionEvent::ReadMap { node, boot });
     }
 
-    /// What any node does for a failed coordinator: aborts a stalled cutover, and opens the target of a decided one.
+    /// Recovers from a failed coordinator, as any node does: aborts a stalled cutover, and opens the target of a
+    /// decided one.
     fn repair_fences(&mut self) {
         let marks_late = self.options.mutation == Some(Mutation::LateReverseMark);
         for database in 0..self.databases.len() {
@@ -259,7 +260,7 @@ impl World {
             })
     }
 
-    /// No repartition may outlast the calm at the end of a run.
+    /// Checks that no repartition is still running at the end of the run.
     pub(crate) fn finish_repartitions(&mut self) {
         if let Some(held) = self.repartitions.control.running() {
             self.violate_i9(format!("a repartition did not end: {held:?}"));

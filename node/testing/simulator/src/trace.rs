@@ -1,6 +1,6 @@
-//! The trace of a run: a hash always, text when asked for.
+//! The trace of a run: always a hash, and text on request.
 
-/// Collects what happened, so that two runs can be compared.
+/// Hashes the events, so that two runs can be compared.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
@@ -27,7 +27,7 @@ impl Trace {
         }
     }
 
-    /// Prints a line, if lines are wanted.
+    /// Prints a line if tracing is enabled.
     #[allow(clippy::print_stdout, reason = "the trace is the output that was asked for")]
     pub(crate) fn line(&self, now: u64, text: impl FnOnce() -> String) {
         if self.print {

@@ -1,4 +1,4 @@
-//! One run: everything there is, and the loop over the events.
+//! The state and event loop of the chat simulation.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -24,38 +24,36 @@ use crate::queue::Queue;
 use crate::repartition::{Counts, RepartitionEvent, Repartitions};
 use crate::trace::Trace;
 
-/// How often presence is compared with the truth.
+/// How often presence is compared with the actual sessions.
 const PROBE_EVERY: u64 = 5 * SECOND;
 
-/// By then every device has been there once.
+/// Every device has made its first connection by this time.
 const NEW_DEVICES_UNTIL: u64 = 240 * SECOND;
 
-/// How many rooms there are.
 const ROOMS: usize = 3;
-/// The one into which one has to be let.
+/// Index of the private room, where joining needs approval.
 const PRIVATE: usize = 1;
-/// The one whose members are said elsewhere.
+/// Index of the room whose members mirror an external source.
 pub(crate) const MIRROR: usize = 2;
 
 /// Wall clock at the start of a run, in nanoseconds.
 const WALL_START_NS: i64 = 1_700_000_000_000_000_000;
 
-/// What a run came to.
+/// The result of one seed.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Its seed.
     pub seed: u64,
-    /// What was violated; empty is good.
+    /// Empty if all invariants held.
     pub violations: Vec<Violation>,
-    /// Identifies the run; equal for equal seeds and options.
+    /// Equal for equal seeds and options.
     pub trace_hash: u64,
     /// Events handled.
     pub events: u64,
     /// Entries stored.
     pub stored: u64,
-    /// Entries that reached a client, repetitions included.
+    /// Entries that reached a client, including redeliveries.
     pub delivered: u64,
-    /// Faults that struck.
+    /// Faults injected.
     pub faults: u64,
     /// Sessions evicted for exceeding the device limits.
     pub evictions: u64,
@@ -74,7 +72,7 @@ pub fn run(options: &Options) -> Report {
     world.report()
 }
 
-/// Stands for the system where an account is counted.
+/// The index that `database_index` returns for a name without a number.
 const SYSTEM: usize = usize::MAX;
 
 pub(crate) struct World {
@@ -93,7 +91,7 @@ pub(crate) struct World {
     pub(crate) repartitions: Repartitions,
     pub(crate) accounts: Vec<AccountId>,
     pub(crate) clients: Vec<Client>,
-    /// The two accounts of a conversation.
+    /// The two accounts of each direct conversation.
     pub(crate) pairs: HashMap<ConversationId, (usize, usize)>,
     /// The conversations of the rooms.
     pub(crate) rooms: Vec<ConversationId>,
@@ -102,7 +100,7 @@ pub(crate) struct World {
     pub(crate) calm: bool,
     pub(crate) faults: u64,
     pub(crate) last_tag: u64,
-    /// Friendships to be raced for.
+    /// Pairs of non-friends that are available for friendship races.
     pub(crate) strangers: Vec<(usize, usize)>,
 }
 
@@ -168,7 +166,7 @@ impl World {
         world
     }
 
-    /// Most pairs are friends from the start; the others may become it.
+    /// Makes about 40% of the pairs friends. The others may become friends during the run.
     fn befriend(&mut self) {
         for one in 0..self.accounts.len() {
             let of_system = placement::system_conversation(&self.accounts[one]);
@@ -191,7 +189,8 @@ impl World {
         }
     }
 
-    /// Rooms, each founded by another account, and one in which the system alone takes in. They are in everybody's list: lists are supersets.
+    /// Creates the rooms, each with a different founder. Only the system admits members to the mirror room. Every
+    /// account's list includes every room, because a list may be a superset.
     fn make_rooms(&mut self) {
         for number in 0..ROOMS {
             let Ok(id) = RoomId::new(format!("r{number}")) else {
@@ -348,7 +347,7 @@ impl World {
         Moment(self.now / 1_000)
     }
 
-    /// A node's wall clock, which is not exactly right.
+    /// Returns a node's wall clock, including its skew.
     pub(crate) fn wall_ns(&self, node: usize) -> i64 {
         WALL_START_NS + (self.now as i64) * 1_000 + self.nodes[node].skew_ns
     }

@@ -1,22 +1,22 @@
-//! Who has gone is told to have gone, and nobody else is.
+//! Checks that an account is reported as offline if, and only if, it has no session.
 
 use std::collections::BTreeMap;
 
 use crate::checker::Checker;
 use crate::options::SECOND;
 
-/// After so long without a session, in quiet times, an account has been told to be gone: time for coming back, and an entry
-/// that nobody renews.
+/// Without faults, an account must be reported as offline this long after its last session. It covers the grace period
+/// for reconnecting and the expiry of a presence entry.
 const TOLD_WITHIN: u64 = 25 * SECOND;
-/// A session counts from then on: it has to register first.
+/// Time that a new session gets to register with presence.
 const REGISTERED_WITHIN: u64 = 3 * SECOND;
 
-/// When accounts were told to be gone.
+/// The times at which each account was reported as offline.
 #[derive(Debug, Default)]
 pub(super) struct Told(BTreeMap<usize, Vec<u64>>);
 
 impl Checker {
-    /// Whoever is to know is told that an account has no session any more.
+    /// Records that an account was reported as offline, and checks that it has no session.
     pub(crate) fn told_gone(&mut self, now: u64, account: usize) {
         self.told.0.entry(account).or_default().push(now);
         let quiet = self.trouble.is_quiet(now.saturating_sub(TOLD_WITHIN), now);
@@ -31,7 +31,7 @@ impl Checker {
         }
     }
 
-    /// Nobody was forgotten.
+    /// Checks that every account that went offline was reported.
     pub(super) fn check_departures(&mut self, end: u64) {
         let mut by_account: BTreeMap<usize, Vec<(u64, u64)>> = BTreeMap::new();
         for session in &self.sessions {

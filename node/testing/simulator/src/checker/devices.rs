@@ -30,7 +30,7 @@ impl Checker {
         }
     }
 
-    /// Call only when no fault is recent.
+    /// Checks that no account exceeds its limits. Call only when no fault is recent.
     pub(super) fn check_device_limits(&mut self, now: u64, limits: DeviceLimits) {
         let is_established =
             |session: &SessionHistory| session.dropped_at.is_none() && session.from + EVICTED_WITHIN < now;
@@ -42,7 +42,7 @@ impl Checker {
         }
     }
 
-    /// Whether the newer sessions that count leave no room for this one.
+    /// Returns whether the newer sessions that `counts` accepts leave no room for this one.
     fn is_superseded(
         &self,
         session: &SessionHistory,

@@ -1,4 +1,4 @@
-//! What can be judged only when the run is over.
+//! Checks that run at the end of a simulation.
 
 use std::collections::HashMap;
 
@@ -8,13 +8,13 @@ use crate::checker::{Checker, Conversation, SessionHistory, Violation};
 use crate::event::Member;
 use crate::options::SECOND;
 
-/// No message waits longer for a client that is online, troubled times not counted.
+/// Longest delivery latency to an online client, not counting periods of faults.
 const LONGEST_WAIT: u64 = 90 * SECOND;
 
-/// And normally not longer than this: the client may ask for its backlog, or be waited for.
+/// Longest delivery latency without faults. It allows for the wait until the client requests its backlog.
 const NORMAL_WAIT: u64 = 10 * SECOND;
 
-/// Before "normally" begins, after the last trouble.
+/// Time after the last fault before [`NORMAL_WAIT`] applies.
 const CONVALESCENCE: u64 = 15 * SECOND;
 
 impl Checker {
@@ -35,7 +35,7 @@ impl Checker {
         self.violations.append(&mut found);
     }
 
-    /// What was refused every time it was sent is not stored.
+    /// Checks that a submission is not stored if every attempt was refused.
     fn check_refusals(&mut self, end: u64) {
         let wrong: Vec<u64> = self
             .tags
@@ -48,7 +48,7 @@ impl Checker {
         }
     }
 
-    /// What one session said in a conversation is stored in this order.
+    /// Checks that one session's submissions to a conversation are stored in the order sent.
     fn check_senders(&mut self, end: u64) {
         let mut last: HashMap<(SessionId, ConversationId), (u64, u64)> = HashMap::new();
         let mut wrong = Vec::new();
@@ -63,7 +63,7 @@ impl Checker {
                 .get(&tag.conversation)
                 .and_then(|conversation| conversation.entries.get(seq as usize - 1))
                 .map_or(0, |entry| entry.at);
-            // What may have been refused, even where the sender never learnt of it, may be stored later.
+            // A submission that may have been refused, even without the sender's knowledge, may be stored later.
             let refused = tag.refused > 0 || !send.allowed;
             if refused || stored_at < send.at {
                 continue;
@@ -82,7 +82,7 @@ impl Checker {
         }
     }
 
-    /// Who stays online learns what became of a message, and soon.
+    /// Checks that a sender who stays online receives a timely response.
     fn check_answers(&mut self, end: u64) {
         let mut late = Vec::new();
         for send in self.sends.iter().filter(|send| send.owed) {
@@ -130,7 +130,7 @@ impl Checker {
             .collect();
         for (place, entry) in conversation.entries.iter().enumerate() {
             let seq = place as u64 + 1;
-            // What others of the account have confirmed counts only for a class that was never there.
+            // Confirmations by the account's other devices exempt an entry only if this class was not online.
             let is_behind = began.is_none_or(|began| seq > began);
             let may_be_settled =
                 conversation.is_settled(seq, member, end) && !was_there(&sessions, entry.at, end);
@@ -164,7 +164,7 @@ impl Checker {
         }
     }
 
-    /// How long an entry waited for a client that was online, if that was too long.
+    /// Returns how long an entry waited for an online client, if that exceeds the limit.
     fn too_long(&self, stored: u64, reached: u64, sessions: &[&SessionHistory], end: u64) -> Option<u64> {
         for session in sessions {
             let from = stored.max(session.from);
@@ -192,7 +192,8 @@ impl Checker {
     }
 }
 
-/// Whether a client was online long before and after a moment: what happens then it is told, whatever other devices were told.
+/// Returns whether a client was online from long before until long after `at`. It must then receive an entry stored at
+/// that time, even if other devices have confirmed it.
 fn was_there(sessions: &[&SessionHistory], at: u64, end: u64) -> bool {
     sessions.iter().any(|session| {
         let until = session.until.unwrap_or(end);

@@ -1,4 +1,5 @@
-//! What reaches a client: true, in order, without gap, and not again once its confirmation is durable.
+//! Checks deliveries: each matches the stored entry, arrives in order without gaps, and is not repeated once its
+//! confirmation is durable.
 
 use std::collections::BTreeSet;
 
@@ -8,18 +9,18 @@ use crate::checker::{Checker, Conversation, Handed, SessionHistory, StoredEntry,
 use crate::event::Member;
 use crate::options::SECOND;
 
-/// So long a committed message may look for its receiver at a home that does not learn of the erasure.
+/// Longest time for which a home that has not seen an erasure may still look up the message's recipient.
 const UNDER_WAY: u64 = 20 * SECOND;
 
 impl Truth {
-    /// Whether it has to reach a class of devices. Not what it has said itself, except in rooms.
+    /// Returns whether the entry must be delivered to a device class. Its own entries need not be, except in rooms.
     pub(super) fn needs(&self, member: Member) -> bool {
         self.of_room.is_some() || self.sender != member.account || self.said_by != Some(member)
     }
 }
 
 impl Conversation {
-    /// Takes down who is in a room; whom an entry of it is for.
+    /// Applies an entry's membership change and returns its recipients, or `None` if this is not a room.
     pub(super) fn told(&mut self, stored: &StoredEntry) -> Option<BTreeSet<usize>> {
         let members = self.members.as_mut()?;
         match stored.moves {
@@ -33,7 +34,7 @@ impl Conversation {
         })
     }
 
-    /// Whether clients of an account ever see an entry.
+    /// Returns whether an entry is visible to an account's clients.
     pub(super) fn shows(&self, seq: u64, account: usize) -> bool {
         self.entries
             .get(seq as usize - 1)
@@ -69,7 +70,8 @@ impl Conversation {
             })
     }
 
-    /// Whether another class of the account's devices had confirmed a notice at a moment, so that this one need not tell it.
+    /// Returns whether another device class of the account had confirmed a notice by time `at`, so that this class need
+    /// not receive it.
     pub(super) fn is_settled(&self, seq: u64, member: Member, at: u64) -> bool {
         let has_confirmed = |(other, moves): (&Member, &Vec<(u64, u64)>)| {
             let is_other = other.account == member.account && other.class != member.class;
@@ -87,7 +89,8 @@ impl Conversation {
         entry.is_some_and(|entry| is_told_once(entry.kind)) && self.cursors.iter().any(has_confirmed)
     }
 
-    /// The member's durable cursor at a moment. Where it has no row a class that was new begins where others were.
+    /// Returns the member's durable cursor at time `at`. A new class without a cursor row starts at the account's
+    /// furthest cursor.
     fn cursor_at(&self, member: Member, listed: Option<u64>, at: u64) -> u64 {
         let of = |moves: &Vec<(u64, u64)>| {
             let behind = moves.partition_point(|(moved, _)| *moved <= at);
@@ -110,8 +113,9 @@ impl Conversation {
 }
 
 impl SessionHistory {
-    /// Whether this session's own confirmation of an entry was durable when the entry was sent. That another device of the class
-    /// confirmed it does not count: this one's answer may still wait behind an operation that a database holds up.
+    /// Returns whether this session's own confirmation of an entry was durable when the entry was sent. A confirmation
+    /// by another device of the class does not count, because this session's response may still be queued behind a
+    /// stalled database operation.
     fn has_saved(&self, handed: &Handed) -> bool {
         let saved = self.saved.get(&handed.conversation);
         saved.is_some_and(|moves| {
@@ -135,7 +139,7 @@ fn is_for_account(entry: &Truth, member: Member) -> bool {
 impl Checker {
     pub(crate) fn handed(&mut self, now: u64, handed: &Handed) {
         self.delivered += 1;
-        // The answer to its sender, who does not know yet that it was erased: it has no place any more.
+        // The echo of an erased message may reach its sender late, so its order is not checked.
         let late_answer = handed.own && self.is_erased(handed);
         let wrong = self.wrong_entry(handed);
         if let Some(what) = wrong.or_else(|| (!late_answer).then(|| self.wrong_place(handed)).flatten()) {
@@ -181,7 +185,8 @@ impl Checker {
             .is_some_and(|entry| entry.erased_at.is_some())
     }
 
-    /// It has to be what the database holds, or held before it was erased, under this number.
+    /// Returns an error unless the delivery matches the entry stored at its sequence number, even if that has been
+    /// erased since.
     fn wrong_entry(&self, handed: &Handed) -> Option<String> {
         let conversation = self.conversations.get(&handed.conversation)?;
         match conversation.entries.get(handed.seq as usize - 1) {
@@ -195,7 +200,7 @@ impl Checker {
                     .by_id
                     .get(&handed.session)
                     .map(|place| &self.sessions[*place])?;
-                // A delivery that was under way may still arrive, once its receiver has been found.
+                // A delivery that was in flight may still arrive once its recipient has been found.
                 let before = entry.erased_at.is_some_and(|at| at + UNDER_WAY < session.from);
                 (before && !handed.own).then(|| "it was erased long before the session began".to_owned())
             }
@@ -216,7 +221,7 @@ impl Checker {
         if !handed.own && cursor_at(session.from) >= handed.seq {
             return Some("its confirmation was durable before the login".to_owned());
         }
-        // A request for friendship is told to each device until it has been answered.
+        // A friend request is delivered to every device until it has been answered.
         let may_be_open = conversation.entries[handed.seq as usize - 1].kind == EntryKind::FriendRequest;
         let long_before = session.from.saturating_sub(UNDER_WAY);
         if !may_be_open && !handed.own && conversation.is_settled(handed.seq, handed.member, long_before) {
@@ -228,7 +233,7 @@ impl Checker {
         }
         if handed.seq < highest {
             let said_again = |tag: &Tag| tag.sessions.len() > 1;
-            // Nobody waits for it any more but its sender, who may hear of it late.
+            // Only its sender still waits for it, and that echo may be late.
             let was_confirmed = cursor_at(handed.sent_at) >= handed.seq;
             let answers = handed.own
                 && !handed.to_confirm

@@ -1,4 +1,4 @@
-//! Who may do what, from what was stored before alone.
+//! Checks permissions, using only the entries stored earlier.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use tim_core::conversation::{Operation, RoomOperation};
 
 use crate::checker::{Conversation, Tag};
 
-/// What two accounts have done about each other.
+/// The friend requests and blocks between two accounts.
 #[derive(Debug, Default)]
 pub(super) struct Relations {
     added: BTreeSet<usize>,
@@ -23,14 +23,14 @@ impl Relations {
         }
     }
 
-    /// Whether somebody waits for the other's answer.
+    /// Returns whether `account` has sent a friend request that is still open.
     pub(super) fn waits(&self, account: usize) -> bool {
         self.added.len() == 1 && self.added.contains(&account) && self.blocked.is_empty()
     }
 }
 
 impl Conversation {
-    /// Takes down what an operation that was stored changes between two accounts; why it must not have been stored.
+    /// Applies a stored operation to the relations. Returns the reason if it should have been refused.
     pub(super) fn forbids(&mut self, sender: usize, tag: &Tag) -> Option<&'static str> {
         let Relations {
             added,

@@ -1,13 +1,13 @@
-//! When something was wrong from outside, so that things may take longer.
+//! Tracks the periods of injected faults, during which latency limits do not apply.
 
-/// Intervals of trouble, without overlap, in order.
+/// Periods of faults, sorted and without overlap.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble {
     intervals: Vec<(u64, u64)>,
 }
 
 impl Trouble {
-    /// Begins never earlier than the interval before it, as time goes on.
+    /// Adds a period. `from` must not decrease between calls.
     pub(crate) fn add(&mut self, from: u64, until: u64) {
         match self.intervals.last_mut() {
             Some(last) if from <= last.1 => last.1 = last.1.max(until),
@@ -15,12 +15,12 @@ impl Trouble {
         }
     }
 
-    /// Whether no trouble touches the time between.
+    /// Returns whether the interval is free of faults.
     pub(crate) fn is_quiet(&self, from: u64, until: u64) -> bool {
         self.within(from, until) == 0
     }
 
-    /// How much of the time between was trouble.
+    /// Returns how much of the interval lies in periods of faults.
     pub(crate) fn within(&self, from: u64, until: u64) -> u64 {
         let first = self.intervals.partition_point(|(_, end)| *end <= from);
         self.intervals[first..]

@@ -1,4 +1,4 @@
-//! People fall out: friendships end, accounts and rooms are blocked, applicants turned down and members banned.
+//! Client actions that end friendships, block accounts and rooms, reject applicants and ban members.
 
 use rand::Rng;
 use tim_core::conversation::{Operation, RoomOperation};
@@ -7,13 +7,13 @@ use crate::event::ClientIndex;
 use crate::world::World;
 
 impl World {
-    /// Whether the friendship of two accounts may end. Of all others it is certain that a message between friends cannot be
+    /// Returns whether the friendship of two accounts may end. For all other pairs, a message between friends is never
     /// refused.
     pub(crate) fn is_fickle(&self, one: usize, other: usize) -> bool {
         self.options.has_quarrels() && (one + other).is_multiple_of(4)
     }
 
-    /// Ends a friendship or blocks somebody, and mostly makes up again.
+    /// Ends a friendship, blocks an account or, most often, sends a new friend request.
     pub(super) fn quarrel(&mut self, client: ClientIndex) {
         let me = self.clients[client].member.account;
         let peer = self.random.random_range(0..self.accounts.len());
@@ -28,7 +28,7 @@ impl World {
         self.say_new(client, peer, operation);
     }
 
-    /// What somebody does in a room who is not content with it; of others only those who lead may.
+    /// Picks a rejection, ban, join or block, and its target. Only room leaders may apply one to another account.
     pub(super) fn quarrel_in_room(&mut self, me: usize, other: usize) -> (RoomOperation, usize) {
         match self.random.random_range(0..100) {
             0..40 => (RoomOperation::Refuse, other),

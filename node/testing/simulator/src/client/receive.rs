@@ -1,4 +1,4 @@
-//! What reaches a client.
+//! Handles the frames that a client receives.
 
 use rand::Rng;
 use tim_core::conversation::{Entry, EntryKind, Operation};
@@ -82,7 +82,7 @@ impl World {
             self.client_later(client, after, ClientAction::AskOffline);
         }
         self.greet(client);
-        // With ids of its own it says again what was not answered; without, it would say it twice.
+        // Resend only submissions with a client ID. The others would be duplicated.
         let again: Vec<_> = self.clients[client]
             .unanswered
             .values()
@@ -97,7 +97,7 @@ impl World {
         }
     }
 
-    /// Somebody who is online already writes to who has just come: while the session is being registered.
+    /// Sometimes makes an online friend write to a client while its new session is being registered.
     fn greet(&mut self, client: ClientIndex) {
         if self.calm || !self.chance(0.3) {
             return;
@@ -133,7 +133,7 @@ impl World {
             self.answered(client, tag);
         }
         if !to_confirm {
-            // Whatever its manners are: it has it.
+            // An entry that needs no confirmation counts as confirmed on arrival.
             self.checker.confirmed(conversation, member, entry.seq.0);
         }
         if entry.kind == EntryKind::Message {

@@ -17,7 +17,7 @@ impl World {
             return;
         }
         let down = self.databases[database].down;
-        // In the storm an answer is lost now and then, though the statement was executed.
+        // During a storm, the response to an executed statement is sometimes lost.
         let lost = self.storm && self.chance(0.005);
         if down {
             let after = self.between(5 * MILLISECOND, SECOND);
@@ -162,7 +162,7 @@ impl World {
         let of_system = placement::system_conversation(&self.accounts[member.account]);
         let of = |conversation| self.position(database, member, is_new, conversation);
         let positions = conversations.into_iter().map(of);
-        // One with the system that never had an entry is left out, as the nodes do.
+        // Omit an empty system conversation, as real nodes do.
         let told = |position: &Position| position.conversation != of_system || position.head > Seq(0);
         positions.filter(told).collect()
     }
@@ -198,13 +198,13 @@ impl World {
         after: Option<Seq>,
         limit: u32,
     ) -> Fetched {
-        // Who does not know yet where it begins asks the account's list as well.
+        // A session that has no position yet also reads the account's list.
         let is_new = after.is_none() && self.is_new(member);
         let cursor = self.cursor(database, member, is_new, conversation);
         let account = &self.accounts[member.account];
         let row = self.databases[database].rows.entry(conversation).or_default();
         let from = after.unwrap_or(cursor);
-        // In a room, only what the account's windows show.
+        // In a room, return only the entries within the account's windows.
         let shown = match (row.windows(account), &row.state.room) {
             (Some(windows), Some(room)) => {
                 Shown::in_room(from, &windows, &room.quiet_for(account), row.state.head)
@@ -249,15 +249,15 @@ impl World {
         }
     }
 
-    /// Whether a class of devices has never logged in.
+    /// Returns whether a device class has never logged in.
     fn is_new(&self, member: Member) -> bool {
         let home = self.database_of(self.accounts[member.account].as_bytes());
-        // The planted bug: nobody remembers.
+        // The planted bug: every class is treated as new.
         let forgets = self.options.mutation == Some(Mutation::ForgetClasses);
         forgets || !self.databases[home].classes.contains(&member)
     }
 
-    /// The member's cursor; a class that is new gets its row.
+    /// Returns the member's cursor, and creates its row if the class is new.
     fn cursor(
         &mut self,
         database: DatabaseIndex,
@@ -274,7 +274,7 @@ impl World {
         cursor
     }
 
-    /// What a session is told that asked for `to`.
+    /// Builds the response to a session that requested a cursor move to `to`.
     fn cursor_reply(
         &mut self,
         session: SessionId,
@@ -290,7 +290,7 @@ impl World {
         }
     }
 
-    /// Moves it if it is what the session believes; returns what it is now.
+    /// Moves the cursor if it equals `from` (compare-and-swap), and returns its current value.
     fn move_cursor(
         &mut self,
         database: DatabaseIndex,
@@ -300,7 +300,7 @@ impl World {
         to: Seq,
     ) -> Seq {
         let row = self.databases[database].rows.entry(conversation).or_default();
-        // It has confirmed nothing here before: it begins where its session did.
+        // The member has no row yet, so it starts at the session's position.
         let cursor = *row.members.entry(member).or_insert_with(|| {
             self.checker.cursor_began(self.now, conversation, member, from.0);
             from

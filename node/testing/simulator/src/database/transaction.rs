@@ -1,4 +1,4 @@
-//! Batches of homes: begin, lock, decide, commit.
+//! The transaction for a home's batch: begin, lock, decide, commit.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
 
-/// An idle transaction is ended by the database.
+/// The database aborts a transaction that is idle for this long.
 const IDLE_LIMIT: u64 = 3 * SECOND;
 
-/// What a transaction will write to one conversation.
+/// A transaction's pending writes to one conversation.
 pub(crate) struct Write {
     conversation: ConversationId,
     state: ConversationState,
@@ -52,7 +52,7 @@ pub(crate) struct Transaction {
     conversations: Vec<ConversationId>,
     writes: Vec<Write>,
     outcomes: Vec<ConversationOutcome>,
-    /// The home has been answered already.
+    /// Whether the home has already received the result.
     answered: bool,
 }
 
@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    /// The locks are held: reads, decides, and has the commit follow.
+    /// Reads the rows, decides the batch and schedules the commit. The locks must be available.
     fn decide(
         &mut self,
         database: DatabaseIndex,
@@ -106,7 +106,7 @@ impl World {
             return;
         }
         let now_ns = self.wall_ns(asker.node);
-        // The planted bug: a version that only a refusal raised stays.
+        // The planted bug: a batch with only refusals does not raise the version.
         let forgets = self.options.mutation == Some(Mutation::RefuseWithoutVersion);
         let conversations: Vec<ConversationId> = batches.iter().map(|batch| batch.conversation).collect();
         let mut writes = Vec::new();
@@ -158,7 +158,7 @@ impl World {
         self.hold(database, (asker, request), conversations, writes, outcomes);
     }
 
-    /// Decided: the locks are held until the commit.
+    /// Holds the locks of a decided transaction, and schedules its commit.
     fn hold(
         &mut self,
         database: DatabaseIndex,
@@ -203,7 +203,7 @@ impl World {
         let stopped = node.status == Status::Stopped;
         if dead || (stopped && tries == 0) {
             if self.chance(0.4) {
-                // The commit had left the node before.
+                // The commit had already left the node.
                 self.apply(database, transaction);
                 return;
             }
@@ -240,7 +240,7 @@ impl World {
         }
     }
 
-    /// The connection breaks around the commit: nobody on this side learns whether it happened.
+    /// Breaks the connection around the commit, so that the node does not learn the outcome.
     fn lose_connection(&mut self, database: DatabaseIndex, transaction: u64) {
         self.finish_batch(database, transaction, BatchResult::Unknown);
         let event = match self.random_choice(3) {
@@ -266,7 +266,7 @@ impl World {
         }
     }
 
-    /// It is durable.
+    /// Makes a transaction durable.
     fn apply(&mut self, database: DatabaseIndex, transaction: u64) {
         let Some(done) = self.databases[database].transactions.remove(&transaction) else {
             return;
@@ -316,7 +316,7 @@ impl World {
         self.release(database, &done.conversations);
     }
 
-    /// Lets go of the locks; those who wait go on, in their order.
+    /// Releases the locks and retries the waiting transactions in order.
     fn release(&mut self, database: DatabaseIndex, conversations: &[ConversationId]) {
         for conversation in conversations {
             self.databases[database].locked.remove(conversation);

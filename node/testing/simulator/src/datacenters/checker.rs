@@ -32,10 +32,10 @@ use super::log::{Log, identity};
 use crate::checker::Violation;
 pub(super) use keys::Readers;
 
-/// Identifies what a client sent, however often: its client ID.
+/// The client ID, which identifies a submission across retries.
 type Tag = i64;
 
-/// An event's place in [`Story::facts`].
+/// An event's index in [`Story::facts`].
 type FactIndex = usize;
 
 /// The events that a data centre has ever stored in a conversation.
@@ -85,7 +85,7 @@ impl Fact {
     }
 }
 
-/// Everything that has happened in one conversation.
+/// The full history of one conversation.
 #[derive(Debug, Default)]
 struct Story {
     facts: Vec<Fact>,
@@ -303,7 +303,7 @@ impl Checker {
         }
     }
 
-    /// Observes that a data centre no longer owes its log up to a place.
+    /// Observes that a data centre no longer owes its log up to a sequence number.
     pub(super) fn settled(
         &mut self,
         (site, own): (SiteIndex, &Database),

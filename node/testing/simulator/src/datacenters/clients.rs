@@ -23,7 +23,7 @@ const ACCOUNTS: [&str; 5] = ["alice", "bob", "carol", "dave", "erin"];
 const PAIRS: [(usize, usize); 3] = [(0, 1), (0, 2), (1, 3)];
 /// The first room is older than replication. The others are created during the run.
 const ROOMS: [&str; 3] = ["open", "private", "mirror"];
-/// Each operation as often as it is to be drawn.
+/// Operations are repeated to weight the random choice.
 const ROOM_OPERATIONS: [RoomOperation; 16] = {
     use RoomOperation::{Ban, Block, Cancel, Join, Kick, Leave, Modify, Pull, Refuse};
     [

@@ -8,13 +8,13 @@ use tim_core::id::{AccountId, ConversationId, Seq};
 
 use super::log::Log;
 
-/// A data centre's place in the simulation: its number minus one.
+/// A data centre's index: its number minus one.
 pub(super) type SiteIndex = usize;
 
 /// An account's cursor in a conversation.
 pub(super) type CursorId = (ConversationId, AccountId);
 
-/// The place in a scan over the owed rows.
+/// The position of a scan over the owed rows.
 pub(super) type ScanPosition = Option<(i64, ConversationId)>;
 
 #[derive(Debug, Clone, Copy)]
@@ -24,11 +24,11 @@ pub(super) struct OwedRow {
     since_ns: i64,
 }
 
-/// What one peer has not acknowledged.
+/// The changes that one peer has not acknowledged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Debt {
     pub(super) conversations: BTreeMap<ConversationId, OwedRow>,
-    /// Each with the value that it had when it was marked.
+    /// Each cursor with its value when it was marked as owed.
     pub(super) cursors: BTreeMap<CursorId, Seq>,
 }
 
@@ -54,7 +54,7 @@ impl Database {
         (row.first, row.last) = (row.first.min(seq), row.last.max(seq));
     }
 
-    /// Returns the last place that retention may delete.
+    /// Returns the last sequence number that retention may delete.
     pub(super) fn acknowledged(&self, conversation: ConversationId) -> Seq {
         let rows = self
             .debts

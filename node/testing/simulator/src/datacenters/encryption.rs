@@ -34,7 +34,7 @@ impl World {
         }
     }
 
-    /// Names the epoch of the conversation's session, if there is one.
+    /// Sets the key epoch of the conversation's session, if there is one.
     pub(super) fn encrypt(&mut self, submission: &mut Submission) {
         if let Some((epoch, readers)) = self.clients.sessions.get(&submission.conversation) {
             submission.key_epoch = Some(*epoch);

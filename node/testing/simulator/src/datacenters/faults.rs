@@ -1,4 +1,5 @@
-//! The faults of a run. All end before the calm, except lost data centres and one link that may stay cut.
+//! The faults of a run. All end before the final fault-free phase, except lost data centres and one link that may stay
+//! cut.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub(super) enum Fault {
     Retire(SiteIndex),
     /// A new data centre starts to copy from this one.
     Join(SiteIndex),
-    /// The first data centre gets the second as a peer.
+    /// Adds the second data centre as a peer of the first.
     Configure(SiteIndex, SiteIndex),
     DeleteAccount(SiteIndex),
 }

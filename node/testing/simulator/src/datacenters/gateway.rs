@@ -13,7 +13,7 @@ use super::database::{ScanPosition, SiteIndex};
 use super::world::{Step, World, number};
 use crate::options::{MILLISECOND, Mutation};
 
-/// One life of the shipper from one data centre to another.
+/// One incarnation of the shipper from one data centre to another.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
     from: SiteIndex,
@@ -167,7 +167,7 @@ impl World {
         }
     }
 
-    /// A request that is lost either fails at once or times out.
+    /// Sends a request. A lost request either fails at once or times out.
     fn call(&mut self, link: Link, id: RequestId, shipments: Vec<Shipment>) -> Option<Event> {
         let shipments = shipments.into_iter().map(encode).collect();
         let arrives = self.transmit(link.from, link.to, Step::Arrive(Call { link, id, shipments }));
@@ -188,7 +188,7 @@ impl World {
         self.after(delay, Step::Commit(call, generation));
     }
 
-    /// Returns the answer that a commit would give.
+    /// Returns the response that a commit would produce.
     fn predict(&self, site: SiteIndex, shipment: &Encoded) -> Answer {
         let log = self.sites[site].database.logs.get(&shipment.conversation);
         let mut log = log.cloned().unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::options::Mutation;
 /// Small, so that concurrent joins exceed it.
 const ROOM_MEMBERS_MAX: u32 = 4;
 
-/// The circumstances of a transaction.
+/// The environment of a transaction.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Context {
     /// `None` before replication is switched on.
@@ -284,13 +284,13 @@ impl Log {
         history
     }
 
-    /// Returns whether an account's windows include a place. A direct conversation has no windows.
+    /// Returns whether an account's windows include a sequence number. A direct conversation has no windows.
     pub(super) fn shows(&self, account: &AccountId, seq: Seq) -> bool {
         let window = || self.members.get(account)?.windows.next_behind(Seq(seq.0 - 1));
         self.state.room.is_none() || window().is_some_and(|window| window.after < seq)
     }
 
-    /// Returns the messages for an account after its cursor, up to a place.
+    /// Returns an account's messages after its cursor, up to `up_to`.
     pub(super) fn unread(&self, account: &AccountId, up_to: Seq) -> Vec<&Entry> {
         let after = self.entries.range(self.cursor(account).next()..);
         let entries = after
@@ -332,7 +332,7 @@ impl Log {
         Some(walk.position())
     }
 
-    /// Deletes the entries up to a place, and returns their identities.
+    /// Deletes the entries up to `up_to`, and returns their identities.
     pub(super) fn trim(&mut self, up_to: Seq) -> Vec<EventRef> {
         let mut deleted = Vec::new();
         while let Some(first) = self.entries.first_entry().filter(|first| *first.key() <= up_to) {

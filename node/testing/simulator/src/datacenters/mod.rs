@@ -1,10 +1,12 @@
 //! Two to five data centres that replicate conversations, in virtual time.
 //!
-//! The merge rules, the cursor translation, baselines, account scrubbing, the shipper and the sweep are those of `tim-core`. Databases,
-//! links and clients are models. Clients move and resend while links lose messages or are cut, gateways crash, clocks jump,
-//! databases are restored or lost, a data centre joins, retention runs and an account is deleted.
+//! The merge rules, the cursor translation, baselines, account scrubbing, the shipper and the sweep are those of
+//! `tim-core`. Databases, links and clients are models. Clients move and resend while links lose messages or are cut,
+//! gateways crash, clocks jump, databases are restored or lost, a data centre joins, retention runs and an account is
+//! deleted.
 //!
-//! The checker holds invariants D1 to D6 against each run; its module lists their exceptions. [`targets`] measures latencies.
+//! The checker verifies invariants D1 to D6 in each run; its module lists their exceptions. [`targets`] measures
+//! latencies.
 
 mod checker;
 mod clients;
@@ -30,7 +32,6 @@ pub struct Report {
     pub trace_hash: u64,
     /// Simulation steps.
     pub events: u64,
-    /// What the run has exercised.
     pub coverage: Coverage,
 }
 
@@ -39,7 +40,7 @@ pub struct Report {
 pub struct Coverage {
     /// Events created by clients.
     pub created: u64,
-    /// Those created while a link of their data centre was cut.
+    /// Events created while a link of their data centre was cut.
     pub created_while_cut: u64,
     /// Foreign events stored.
     pub merged: u64,

@@ -141,7 +141,7 @@ impl World {
         }
     }
 
-    /// Marks the differences on both sides, and returns the peer's.
+    /// Marks the differences as owed on both sides, and returns the peer's unmatched digests.
     fn compare(&mut self, site: SiteIndex, peer: SiteIndex, range: Range) -> Vec<Digest> {
         if range.kind == Kind::Registers {
             self.send_registers(site, peer);

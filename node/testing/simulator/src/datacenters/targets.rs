@@ -19,21 +19,16 @@ const SITES: usize = 5;
 const DELAY: u64 = 200 * MILLISECOND;
 const LOSS: f64 = 0.05;
 const LOGINS: u64 = 10_000;
-/// Each has about 270 messages.
+/// Number of runs that measure message latency. Each has about 270 messages.
 const MESSAGE_RUNS: u64 = 25;
 
 /// A percentile of a latency, and its target. Times are in microseconds.
 #[derive(Debug, Clone, Copy)]
 pub struct Latency {
-    /// What was measured.
     pub name: &'static str,
-    /// The percentile.
     pub percentile: f64,
-    /// The number of samples.
     pub samples: usize,
-    /// The result.
     pub measured: u64,
-    /// The limit.
     pub target: u64,
 }
 
@@ -60,9 +55,7 @@ impl Latency {
 pub struct Cycles {
     /// The number of data centres.
     pub sites: usize,
-    /// The mean.
     pub mean: f64,
-    /// The 99th percentile.
     pub p99: u64,
 }
 
@@ -205,7 +198,7 @@ fn cycles(sites: usize) -> Cycles {
     }
 }
 
-/// Logins in data centres of one node each.
+/// A gossip experiment: logins in data centres of one node each.
 struct Gossip {
     sites: usize,
     delay: u64,

@@ -50,16 +50,16 @@ pub(super) enum Step {
     Probe,
 }
 
-/// What stays the same during a run.
+/// The fixed parameters of a run.
 #[derive(Debug, Clone)]
 pub(super) struct Setup {
-    /// The data centres at the start.
+    /// The number of data centres at the start.
     pub(super) sites: usize,
     /// The one-way delay of each message.
     pub(super) delay: RangeInclusive<u64>,
     pub(super) loss: f64,
     pub(super) shipping: shipping::Config,
-    /// Without restores and joins, the owed rows alone must suffice.
+    /// Whether sweeps, restores and joins occur. Without them, the owed rows alone must suffice.
     pub(super) sweeps: bool,
     /// The entries that retention keeps per conversation.
     pub(super) entries_max: Option<u64>,
@@ -88,7 +88,7 @@ pub(super) struct World {
     pub(super) now: u64,
     pub(super) random: ChaCha8Rng,
     pub(super) sites: Vec<Site>,
-    /// Directions in which nothing arrives.
+    /// The directed links that are cut.
     pub(super) cuts: BTreeSet<(SiteIndex, SiteIndex)>,
     pub(super) clients: Clients,
     pub(super) checker: Checker,

@@ -63,7 +63,7 @@ impl World {
         });
     }
 
-    /// Runs before the event is stored.
+    /// Checks an admitted event. Call it before the event is stored.
     pub(super) fn check_admission(
         &mut self,
         at: usize,
@@ -112,7 +112,8 @@ impl World {
         self.check_origin(at, chat, header, admitted);
     }
 
-    /// Runs before a received event is stored. The recipient's other host copies the requests that it has accepted.
+    /// Checks the limit on open requests before a received event is stored. Requests copied from the recipient's other
+    /// host are exempt.
     pub(super) fn check_open_requests(&mut self, from: usize, at: usize, chat: Chat, header: &Header) {
         let is_request = self.replica(at, chat).events.is_empty() && !self.users.contains(&header.sender);
         let (Scope::Direct(recipient), true) = (header.scope, is_request && at != LIAR) else {
@@ -156,7 +157,7 @@ impl World {
         self.dropped.iter().any(|(moved, _)| *moved == user)
     }
 
-    /// Returns what a void event must not change.
+    /// Returns the state that a void event must not change.
     pub(super) fn effects(&self, at: usize, chat: Chat) -> (Registers, u64, usize) {
         let replica = self.replica(at, chat);
         let shown = replica

@@ -1,4 +1,4 @@
-//! What one cluster stores.
+//! The stored state of one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -46,7 +46,6 @@ impl Verifier for Key {
     }
 }
 
-/// A conversation with its ID.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Chat {
     pub(super) id: ConversationId,

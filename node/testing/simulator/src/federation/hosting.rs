@@ -1,4 +1,4 @@
-//! Standby hosts, moves, and what a host does after them.
+//! Standby hosts, moves between hosts, and a host's work after a move.
 
 use bytes::Bytes;
 use rand::Rng as _;
@@ -96,7 +96,7 @@ impl World {
         })
     }
 
-    /// The old hosts are not asked, and go on acting for the user until they find the new record.
+    /// Moves a user without involving the old hosts, which keep acting for the user until they see the new record.
     pub(super) fn force_move(&mut self, user: Address) {
         if let Some(host) = self.new_host(user) {
             for old in self.hosts_of(&user) {
@@ -132,7 +132,8 @@ impl World {
         }
     }
 
-    /// The source is the user's other host. After a forced move it is the contact's, the founder's or the members' hosts.
+    /// Returns whether `host` has copied the conversation from the user's other host or, after a forced move, from the
+    /// hosts of the contact, founder or members.
     fn has_copied(&self, host: usize, user: Address, chat: Chat) -> bool {
         let mut contacts = self.participants(chat);
         contacts.truncate(if contacts[0] == user { usize::MAX } else { 1 });

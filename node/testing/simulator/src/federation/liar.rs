@@ -14,7 +14,7 @@ use super::network::{Message, Shipment};
 use super::users::{grants, member_list};
 use super::world::{ACCOMPLICE, CIPHERTEXT, LIAR, World};
 
-/// What the checker requires for an event, beyond its general rules.
+/// The outcome that the checker requires for an event, beyond its general rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expected {
     Any,
@@ -22,7 +22,7 @@ pub(super) enum Expected {
     Refused(&'static str),
 }
 
-/// An event in the making. It starts as a valid message, so that each lie breaks one rule.
+/// An unsigned event. It starts as a valid message, so that each lie breaks one rule.
 struct Draft {
     header: Header,
     body: Bytes,
@@ -89,7 +89,7 @@ impl World {
             }
             _ => Expected::Any,
         };
-        // A relay cannot pass on what it must refuse, so the liar tries every cluster.
+        // An honest relay would not forward an event that it refuses, so the liar sends it to every cluster.
         let everywhere: Vec<_> = (0..LIAR).collect();
         let is_refused = matches!(expected, Expected::Refused(_));
         let transfer = self.signed(&draft);

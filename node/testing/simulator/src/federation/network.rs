@@ -24,7 +24,7 @@ pub(super) struct Shipment {
 }
 
 impl World {
-    /// A lookup takes up to 2 s. It may fail or return any earlier record.
+    /// Looks up every user's record. A lookup takes up to 2 s, and may fail or return any earlier record.
     pub(super) fn look_up(&mut self, to: usize) {
         let mut records = Vec::new();
         for user in &self.users {
@@ -54,7 +54,7 @@ impl World {
         }
     }
 
-    /// Compares heads, and sends the events that the peer lacks in the order of the log. Any peer may ask.
+    /// Compares heads, and sends the events that the peer lacks in log order. Any peer may request this.
     pub(super) fn sweep(&mut self, from: usize, to: usize, chat: Chat, loss: f64) {
         let theirs = self.replica(to, chat);
         let lacking = self

@@ -1,4 +1,4 @@
-//! What users do on their hosts.
+//! Users' actions on their hosts.
 
 use bytes::Bytes;
 use rand::Rng as _;

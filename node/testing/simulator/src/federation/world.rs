@@ -181,7 +181,7 @@ impl World {
             .sum()
     }
 
-    /// The room is chosen as often as all direct conversations together.
+    /// Picks a conversation. The room is as likely as all direct conversations together.
     pub(super) fn any_chat(&mut self) -> Chat {
         self.chats[self.random.random_range(0..6).min(3)]
     }

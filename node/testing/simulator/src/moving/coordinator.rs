@@ -1,4 +1,4 @@
-//! Leaders, their coordinators, and what they have under way.
+//! Control group leaders, their coordinators, and their steps in flight.
 
 use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::HomePlacement;
@@ -13,9 +13,9 @@ use super::step::{self, Read, Side, Stage};
 use super::world::{Event, World};
 use crate::options::{MILLISECOND, Mutation, SECOND};
 
-/// A fence that is held so long is not waited for.
+/// How long a step waits for an exclusive fence lock.
 const RAISE_LIMIT: u64 = 2 * SECOND;
-/// How often it is looked whether it is held still.
+/// Polling interval while waiting for a fence lock.
 const RAISE_AGAIN: u64 = 4 * MILLISECOND;
 
 /// The coordinator of one leader and one move.
@@ -23,23 +23,22 @@ pub(super) struct Life {
     term: u64,
     side: Side,
     machine: Coordinator,
-    /// Its process ended: nothing of it goes on. One that was only deposed has steps on their way.
+    /// Its process has exited. A coordinator that was only deposed may still have steps in flight.
     dead: bool,
 }
 
-/// What the control group agrees on, as far as moves need it.
+/// The part of the control group's state that moves need.
 #[derive(Default)]
 pub(super) struct Group {
-    /// The present leader's term.
+    /// The current leader's term.
     term: u64,
-    /// The move under way.
     running: Option<(Side, Progress)>,
-    /// The highest term that reported.
+    /// The highest term that has reported progress.
     reported: u64,
-    /// Somebody wants the move under way cancelled.
+    /// Whether cancellation of the running move was requested.
     cancel: bool,
     moves: u32,
-    /// Where the range is, and its epoch.
+    /// The database that serves the range, and the range's epoch.
     pub(super) map: (usize, u64),
 }
 
@@ -50,7 +49,7 @@ impl Group {
 }
 
 impl World {
-    /// A new leader; the one before is dead, or does not know yet.
+    /// Elects a new leader. The previous one has either crashed or not yet noticed.
     pub(super) fn elect(&mut self) {
         if self.is_calm() && self.group.term > 0 {
             return;
@@ -69,7 +68,7 @@ impl World {
         self.chance(0.4)
     }
 
-    /// The present leader takes the move up, if there is one.
+    /// Starts the current leader's coordinator, if a move is running.
     fn lead(&mut self) {
         let Some((side, progress)) = self.group.running.clone() else {
             return;
@@ -103,7 +102,7 @@ impl World {
         }
     }
 
-    /// Somebody wants the range in the other database.
+    /// Starts a move of the range to the other database.
     pub(super) fn begin_move(&mut self) {
         if self.is_calm() || self.group.runs() {
             return;
@@ -171,7 +170,8 @@ impl World {
         }
     }
 
-    /// As the control group takes a report: not from an older term, and what is over stays over.
+    /// Stores a progress report as the control group does. Reports from an older term or for a finished move are
+    /// refused.
     pub(super) fn persist(&mut self, life: usize, progress: Progress) {
         let (term, side) = (self.lives[life].term, self.lives[life].side);
         let lost = !self.is_calm() && self.chance(0.03);
@@ -246,7 +246,7 @@ impl World {
                         self.answer(life, step, Ok(done), lost);
                         return;
                     }
-                    // Without a note there is nothing to be written.
+                    // Without change records there is nothing to write.
                     Ok(Read::Rows(piece)) if piece.next.is_none() && piece.notes.is_empty() => {
                         Ok(Stage::Forget(piece.notes))
                     }
@@ -254,7 +254,7 @@ impl World {
                     Err(error) => Err(error),
                 }
             }
-            // The planted bug: a copier does not look whether the target still waits for this operation and term.
+            // The planted bug: the copier does not check that the target still accepts this operation and term.
             Stage::Write(piece) if !guarded => Ok(Stage::Commit(piece)),
             Stage::Write(piece) => self.databases[side.target]
                 .takes_copies(side.operation, term)
@@ -289,7 +289,7 @@ impl World {
         }
     }
 
-    /// The first transaction of a step, mostly its only one; `None` while a fence that it raises is held.
+    /// Runs the first, and usually only, transaction of a step. Returns `None` while a fence that it must lock is held.
     fn begin_step(&mut self, life: usize, step: &Step, since: u64) -> Option<Result<Read, StepError>> {
         let (term, side) = (self.lives[life].term, self.lives[life].side);
         if let Some(place) = step::raised(step, &side)
@@ -305,7 +305,7 @@ impl World {
         })
     }
 
-    /// Raising a fence waits for those that hold it, not for ever.
+    /// Retries a step until the fence is free or [`RAISE_LIMIT`] has passed.
     fn wait_for_holders(&mut self, life: usize, step: Step, since: u64) {
         if self.now - since > RAISE_LIMIT {
             let result = Err(StepError::Retry("the fence is held".to_owned()));
@@ -339,7 +339,7 @@ impl World {
     }
 }
 
-/// The epoch of a range that is in use here.
+/// Returns the range's epoch if this database serves it.
 fn open_epoch(database: &Database) -> Option<u64> {
     let fence = database.fence?;
     matches!(fence.state, State::Open | State::Closing(_)).then_some(fence.epoch)

@@ -1,10 +1,10 @@
-//! A database as far as a moving range sees it: the fence row, rows with versions, the change table.
+//! A model of one range in a database: the fence row, versioned rows and the change table.
 
 use std::collections::BTreeMap;
 
 use tim_core::repartition::{Done, StepError};
 
-/// Number of an operation.
+/// The number of a move.
 pub(super) type Operation = u32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,14 +27,14 @@ pub(super) struct Fence {
     pub(super) closings: u32,
 }
 
-/// A row of the range; a deleted one stays as a state while somebody copies.
+/// A row of the range. During a copy, a deleted row remains as a tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) version: u64,
     pub(super) deleted: bool,
 }
 
-/// How far the copy is, kept with the copied rows.
+/// The progress of the copy, stored with the copied rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Checkpoint {
     pub(super) operation: Operation,
@@ -48,11 +48,11 @@ pub(super) struct Database {
     /// The change table: keys with the version that was written.
     pub(super) notes: BTreeMap<u32, u64>,
     pub(super) checkpoint: Option<Checkpoint>,
-    /// Transactions that hold the fence shared.
+    /// Number of transactions that hold the fence in shared mode.
     pub(super) held: usize,
 }
 
-/// What a step finds wrong with a fence; it is a reason to stop, not a violation.
+/// Returns the error for a fence that does not allow a step. It stops the step, and is not a violation.
 pub(super) fn refused(reason: &str) -> StepError {
     StepError::Never(reason.to_owned())
 }
@@ -67,7 +67,7 @@ impl Database {
             .is_some_and(|fence| fence.state == State::Moved)
     }
 
-    /// Refuses an older term, remembers a newer one.
+    /// Refuses an older term and records a newer one.
     pub(super) fn announce(&mut self, term: u64) -> Result<(), StepError> {
         match &mut self.fence {
             Some(fence) if fence.term > term => Err(StepError::OldTerm),
@@ -79,7 +79,7 @@ impl Database {
         }
     }
 
-    /// A copy may be written: the target is incoming for this operation and term.
+    /// Fails unless the target is incoming for this operation and term.
     pub(super) fn takes_copies(&self, operation: Operation, term: u64) -> Result<(), StepError> {
         match self.ours(operation) {
             Some(fence) if fence.term > term => Err(StepError::OldTerm),
@@ -88,7 +88,7 @@ impl Database {
         }
     }
 
-    /// A lower version never overwrites a higher one.
+    /// Writes copied rows. A lower version never overwrites a higher one.
     pub(super) fn copy_in(&mut self, rows: &[(u32, Row)]) {
         for (key, row) in rows {
             let held = self.rows.entry(*key).or_insert(*row);
@@ -98,7 +98,7 @@ impl Database {
         }
     }
 
-    /// The next `count` rows from a key on.
+    /// Returns up to `count` rows, starting at key `from`.
     pub(super) fn piece(&self, from: u32, count: usize) -> Vec<(u32, Row)> {
         self.rows
             .range(from..)
@@ -107,7 +107,7 @@ impl Database {
             .collect()
     }
 
-    /// Deletes up to `count` rows, and the change table's once no row is left.
+    /// Deletes up to `count` rows, and clears the change table once none is left.
     pub(super) fn clean(&mut self, count: usize) -> Done {
         for _ in 0..count {
             self.rows.pop_first();

@@ -1,9 +1,9 @@
-//! A range that moves from database to database while nodes write to it: the repartition's coordinator in virtual time.
+//! Simulates the repartition coordinator moving a range between two databases while nodes write to it.
 //!
-//! The coordinator is `tim-core`'s own. Leaders change while the old one's steps are still on their way, processes stop in
-//! the middle of a transaction, answers are lost, moves are cancelled; nodes write with an old map, give up a cut-over that
-//! takes too long and open the target of one that is decided. The databases are modelled with the locks that the fence
-//! needs. The checker knows what was acknowledged, and nothing of fences: every write has to find the one before it.
+//! The coordinator is that of `tim-core`. Leaders change while the old leader's steps are in flight, processes stop
+//! within a transaction, responses are lost and moves are cancelled. Nodes write with an outdated map, abort a cutover
+//! that takes too long, and open the target of a decided one. The databases model the fence's locks. The checker sees
+//! only acknowledged writes, not fences: every write must find the previous write to its key.
 
 mod coordinator;
 mod database;
@@ -14,14 +14,13 @@ mod writer;
 use crate::checker::Violation;
 use crate::options::Options;
 
-/// What a run came to.
+/// The result of one seed.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Its seed.
     pub seed: u64,
-    /// What was violated; empty is good.
+    /// Empty if all invariants held.
     pub violations: Vec<Violation>,
-    /// Identifies the run; equal for equal seeds and options.
+    /// Equal for equal seeds and options.
     pub trace_hash: u64,
     /// Events handled.
     pub events: u64,
@@ -31,7 +30,7 @@ pub struct Report {
     pub completed: u64,
     /// Moves that were cancelled and undone.
     pub canceled: u64,
-    /// Changes of the leader.
+    /// Leader elections.
     pub elections: u64,
 }
 

@@ -1,13 +1,13 @@
-//! The coordinator's steps: what they do to the two databases, as the store's steps do it in SQL.
+//! The coordinator's steps, modelled on the store's SQL implementation.
 
 use tim_core::repartition::{Done, Step, StepError};
 
 use super::database::{Checkpoint, Database, Fence, Operation, Row, State, refused};
 
-/// Rows copied, drained or deleted at once.
+/// Rows copied, drained or deleted per step.
 const PIECE: usize = 8;
 
-/// From where to where a move goes.
+/// The source and target of a move.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Side {
     pub(super) operation: Operation,
@@ -17,36 +17,35 @@ pub(super) struct Side {
     pub(super) target_epoch: u64,
 }
 
-/// What is left to do of a step after one of its transactions.
+/// The next transaction of a step.
 #[derive(Debug, Clone)]
 pub(super) enum Stage {
-    /// It begins.
     Begin,
-    /// Rows were read at the source; they are to be written to the target.
+    /// Write the rows that were read from the source to the target.
     Write(Piece),
-    /// The target's fence was checked and is held; the rows are to be committed.
+    /// Commit the rows. The target's fence has been checked and is held.
     Commit(Piece),
-    /// Notes of what was copied are to be removed.
+    /// Remove the change records of the copied rows.
     Forget(Vec<(u32, u64)>),
 }
 
-/// What was read at the source.
+/// A batch of rows read from the source.
 #[derive(Debug, Clone)]
 pub(super) struct Piece {
     pub(super) rows: Vec<(u32, Row)>,
-    /// Copying: the next key, and whether it was the last piece.
+    /// During the copy: the next key, and whether this is the last batch.
     pub(super) next: Option<(u32, bool)>,
-    /// Catching up: the notes behind the rows.
+    /// During catch-up: the change records of the rows.
     pub(super) notes: Vec<(u32, u64)>,
 }
 
-/// See [`read`].
+/// The result of [`read`].
 pub(super) enum Read {
     Rows(Piece),
     Nothing(Done),
 }
 
-/// Which databases' fences a step raises; it waits until nobody holds them.
+/// Returns the database whose fence a step locks exclusively, if any.
 pub(super) fn raised(step: &Step, side: &Side) -> Option<usize> {
     match step {
         Step::PrepareTarget | Step::OpenTarget | Step::CleanTarget => Some(side.target),
@@ -55,7 +54,7 @@ pub(super) fn raised(step: &Step, side: &Side) -> Option<usize> {
     }
 }
 
-/// A step of one transaction.
+/// Runs a step that consists of one transaction.
 pub(super) fn run(
     databases: &mut [Database; 2],
     side: &Side,
@@ -85,7 +84,7 @@ pub(super) fn run(
     }
 }
 
-/// Reads what the first transactions of a copying step read; or says how it ended, if there is nothing to copy.
+/// Reads the rows for a copying step, or returns the step's result if there is nothing to copy.
 pub(super) fn read(
     databases: &mut [Database; 2],
     side: &Side,
@@ -135,7 +134,7 @@ pub(super) fn read(
     }))
 }
 
-/// The copies become durable in the target, with the checkpoint.
+/// Commits the copied rows and the checkpoint in the target.
 pub(super) fn commit(target: &mut Database, side: &Side, piece: &Piece) {
     target.copy_in(&piece.rows);
     if let Some((next_key, _)) = piece.next {
@@ -146,8 +145,7 @@ pub(super) fn commit(target: &mut Database, side: &Side, piece: &Piece) {
     }
 }
 
-/// Removes notes whose version is still the noted one. The planted bug reads the change table as a log: what was read is
-/// removed.
+/// Removes the change records whose version is unchanged. The planted bug `as_log` removes them regardless of version.
 pub(super) fn forget(
     source: &mut Database,
     side: &Side,
@@ -176,7 +174,8 @@ fn prepare(target: &mut Database, side: &Side, term: u64) -> Result<Done, StepEr
         if ours && matches!(fence.state, State::Incoming | State::Open) {
             return Ok(Done::Ok);
         }
-        // Moves come one at a time: `incoming` for another one was left by a step that came when its move was over.
+        // Moves run one at a time, so an `Incoming` fence of another move was left by a step that arrived after that
+        // move ended.
         if !matches!(fence.state, State::Moved | State::Incoming) {
             return Err(refused("the target holds the range"));
         }
@@ -195,7 +194,7 @@ fn prepare(target: &mut Database, side: &Side, term: u64) -> Result<Done, StepEr
     Ok(Done::Ok)
 }
 
-/// The source's fence, taken exclusively, once the term is known to be no older than it has seen.
+/// Checks and records the term, then returns the source's fence for an exclusive update.
 fn raise(source: &mut Database, term: u64) -> Result<&mut Fence, StepError> {
     source.announce(term)?;
     source

@@ -1,4 +1,4 @@
-//! The loop over the events, and the truth about what was written.
+//! The event loop, and the record of acknowledged writes.
 
 use std::collections::BTreeMap;
 
@@ -16,16 +16,16 @@ use crate::options::{MILLISECOND, Mutation, Options, SECOND};
 use crate::queue::Queue;
 use crate::trace::Trace;
 
-/// Keys of the range: few, so that they are written again and again.
+/// Number of keys in the range. It is small, so that keys are overwritten often.
 pub(super) const KEYS: u32 = 40;
-/// Nodes that write.
+/// Number of writing nodes.
 const WRITERS: usize = 3;
-/// A run with so many violations is ended.
+/// A run stops after this many violations.
 const ENOUGH: usize = 5;
 
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    /// A writer begins, or tries again.
+    /// A writer starts or retries a transaction.
     Write { writer: usize },
     /// Its transaction commits.
     Committed { writer: usize },
@@ -36,7 +36,7 @@ pub(super) enum Event {
         stage: Stage,
         since: u64,
     },
-    /// A coordinator hears something.
+    /// A coordinator receives an event.
     Tell {
         life: usize,
         event: tim_core::repartition::Event,
@@ -48,11 +48,11 @@ pub(super) enum Event {
     },
     /// A coordinator publishes the map.
     Publish { life: usize },
-    /// Another node leads.
+    /// A new leader is elected.
     Elect,
-    /// Somebody begins a move.
+    /// An administrator starts a move.
     Begin,
-    /// Somebody cancels the move under way.
+    /// An administrator cancels the running move.
     Cancel,
 }
 
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// A write became durable, having found `seen` of its key.
+    /// Records a durable write, and checks that the version it read (`seen`) was the last acknowledged one.
     pub(super) fn acknowledged(&mut self, key: u32, seen: Option<u64>, version: Option<u64>) {
         self.written += 1;
         let before = match version {
@@ -169,7 +169,8 @@ impl World {
         }
     }
 
-    /// What is acknowledged is where the range is now, and nowhere else is a copy in use.
+    /// Checks that exactly one database serves the range, that it holds every acknowledged write, and that the last
+    /// move has ended and left no rows behind.
     fn finish(&mut self, end: u64) {
         self.now = self.now.max(end);
         if self.violations.len() >= ENOUGH {
@@ -226,7 +227,7 @@ impl World {
         self.random.random_bool(probability)
     }
 
-    /// No leader changes, no process stops, no move begins any more.
+    /// Returns whether the final phase has begun, which has no elections, stalls or new moves.
     pub(super) fn is_calm(&self) -> bool {
         self.now >= self.options.calm()
     }
@@ -235,7 +236,7 @@ impl World {
         self.options.mutation == Some(mutation)
     }
 
-    /// From a node to a database; now and then the node is stopped just before.
+    /// Draws the latency from a node to a database, which occasionally includes a stall of the node.
     pub(super) fn latency(&mut self) -> u64 {
         if !self.is_calm() && self.chance(0.02) {
             return self.between(20 * MILLISECOND, 2_500 * MILLISECOND);

@@ -1,19 +1,18 @@
-//! A node that writes to the range: it believes a database and an epoch, and follows what the fences say.
+//! A node that writes to the range. It caches the range's database and epoch, and corrects them from the fences.
 
 use super::database::{Row, State};
 use super::world::{Event, KEYS, World};
 use crate::options::{MILLISECOND, Mutation};
 
-/// A node that waited longer for a cut-over sets it back.
+/// A node aborts a cutover that has paused its writes for longer than this.
 const PAUSE_LIMIT: u64 = 600 * MILLISECOND;
 
 #[derive(Debug, Clone)]
 pub(super) struct Writer {
     place: usize,
     epoch: u64,
-    /// Since when a cut-over makes it wait.
+    /// When a cutover began to pause its writes.
     waits_since: Option<u64>,
-    /// The transaction under way.
     running: Option<Transaction>,
 }
 
@@ -21,7 +20,7 @@ pub(super) struct Writer {
 struct Transaction {
     key: u32,
     delete: bool,
-    /// The fence said so when it was read.
+    /// The fence's `copying` flag when it was read.
     copying: bool,
     holds: bool,
 }
@@ -38,7 +37,8 @@ impl Default for Writer {
 }
 
 impl World {
-    /// Takes the fence; goes on if range and epoch are as the node believes, else corrects the belief.
+    /// Reads the fence. Starts a write if the cached database and epoch are current, and otherwise corrects them and
+    /// retries.
     pub(super) fn write(&mut self, number: usize) {
         let (place, epoch) = (self.writers[number].place, self.writers[number].epoch);
         let fence = self.databases[place].fence;
@@ -82,7 +82,7 @@ impl World {
             key: self.between(0, u64::from(KEYS) - 1) as u32,
             delete: self.chance(0.1),
             copying,
-            // The planted bug: the fence is read, and not held until the commit.
+            // The planted bug: the fence is read, but not locked until the commit.
             holds: !self.has(Mutation::FenceWithoutLock),
         };
         let place = self.writers[number].place;
@@ -106,7 +106,7 @@ impl World {
                 .filter(|row| !row.deleted)
                 .map(|row| row.version);
             let deleted = transaction.delete;
-            // Deleting what is not there changes nothing; a deletion is a state as long as somebody copies.
+            // During a copy, a deletion leaves a tombstone.
             if deleted && !transaction.copying {
                 database.rows.remove(&key);
             } else {
@@ -121,7 +121,7 @@ impl World {
         self.later(after, Event::Write { writer: number });
     }
 
-    /// Whoever waits too long for a cut-over sets it back, so that a dead coordinator stops nobody.
+    /// Aborts a cutover after [`PAUSE_LIMIT`], so that a failed coordinator cannot block writes.
     fn wait_for_cutover(&mut self, number: usize, attempt: u32) {
         let (now, place) = (self.now, self.writers[number].place);
         let since = *self.writers[number].waits_since.get_or_insert(now);
@@ -135,7 +135,7 @@ impl World {
         }
     }
 
-    /// Any node may open the target once the source says `moved`.
+    /// Opens the target if the source's fence is `Moved`, as any node may.
     fn open_if_decided(&mut self, place: usize, operation: u32) {
         let decided = self.databases[1 - place].has_moved(operation);
         let target = &mut self.databases[place];

@@ -30,7 +30,7 @@ impl From<Shard> for Worker {
 }
 
 impl World {
-    /// Each shard handles its inputs in order, and now and then falls behind the others.
+    /// Queues an input. Each shard handles its inputs in order, and occasionally falls behind the others.
     pub(crate) fn post(&mut self, node: NodeIndex, input: Input) {
         let (count, boot) = (self.nodes[node].workers.len(), self.nodes[node].boot);
         for shard in input.shard(count).map_or(0..count, |shard| shard..shard + 1) {
@@ -137,7 +137,7 @@ impl World {
         outcome: Outcome,
     ) {
         match outcome {
-            // The session is no member there.
+            // The requesting session is not a member of a system conversation.
             Outcome::Stored { entry, .. } if entry.kind == EntryKind::System => {
                 self.write(node, session, NodeFrame::Told { tag });
             }

@@ -1,4 +1,4 @@
-//! The lines to clients: when they take what a node writes, and the sessions' timers, which have to know.
+//! Client connections: when written frames arrive, and the session timers that depend on it.
 
 use tim_core::id::SessionId;
 use tim_core::session;
@@ -10,7 +10,7 @@ use crate::options::SECOND;
 use crate::world::World;
 
 impl World {
-    /// Writes to a socket.
+    /// Writes a frame to a session's socket.
     pub(crate) fn write(&mut self, node: NodeIndex, session: SessionId, frame: NodeFrame) {
         let Some(held) = self.nodes[node].sessions.get(&session) else {
             return;
@@ -25,7 +25,7 @@ impl World {
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
-        // A slow line takes one frame after the other.
+        // On a slow connection, the delays of consecutive frames add up.
         let at = match is_slow {
             true => held.last_sent.max(now) + after,
             false => held.last_sent.max(now + after),

@@ -1,4 +1,4 @@
-//! Departures, and the comparison of presence with the truth.
+//! Offline notifications, and presence snapshots for the checker.
 
 use tim_core::engine::Input;
 use tim_core::placement;
@@ -10,7 +10,8 @@ use crate::node::Status;
 use crate::world::World;
 
 impl World {
-    /// As a node does: who lives on a node that was not heard of has not gone.
+    /// Reports accounts as offline. Like a real node, it skips an account whose session is still open on a running
+    /// node.
     pub(super) fn tell_gone(&mut self, node: NodeIndex, departures: Vec<Departure>) {
         let mut told = Vec::new();
         for departure in departures {
@@ -27,7 +28,7 @@ impl World {
         self.post(node, Input::Owner(OwnerEvent::Told(told)));
     }
 
-    /// Tells the checker what presence knows, while nothing disturbs it.
+    /// Passes a snapshot of presence to the checker, if all nodes are up and share one view.
     pub(crate) fn probe(&mut self) {
         let now = self.moment();
         let all_up = self.nodes.iter().all(|node| node.status == Status::Up);

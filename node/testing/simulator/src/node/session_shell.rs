@@ -1,4 +1,4 @@
-//! Sessions: frames of clients in, effects of delivery out.
+//! Drives sessions: feeds them client frames and carries out their effects.
 
 use bytes::Bytes;
 use rand::Rng;
@@ -19,7 +19,7 @@ use crate::node::{NodeSession, Search};
 use crate::options::Mutation;
 use crate::world::World;
 
-/// Bodies have a few bytes here: so small that batches often end for want of room.
+/// Simulated bodies have only a few bytes. This limit is small enough that batches often reach it.
 const OFFLINE_BATCH_BYTES: usize = 1_200;
 
 impl World {
@@ -129,7 +129,7 @@ impl World {
         self.schedule_session(node, session);
     }
 
-    /// The node's end of a session.
+    /// Closes a session on the node.
     pub(crate) fn socket_gone(&mut self, node: NodeIndex, boot: u64, session: SessionId) {
         if !self.is_awake(node, boot, || Event::SocketGone { node, boot, session }) {
             return;
@@ -151,7 +151,7 @@ impl World {
         let (sender, peer) = (held.account.clone(), self.accounts[said.peer].clone());
         let (class, held_account) = (self.clients[held.client].device, held.member.account);
         let conversation = self.conversation_said(held_account, &said);
-        // Clients stand in for administrators: whoever has the system speak is no party to it.
+        // Clients stand in for administrators. The client that triggers a system operation is not its sender.
         let sender = match said.operation {
             Operation::System | Operation::Room(RoomOperation::Admit | RoomOperation::Dismiss) => {
                 AccountId::system()
@@ -454,7 +454,7 @@ impl World {
         self.search_progressed(node, search);
     }
 
-    /// The account's list is known: asks every database of it.
+    /// Handles the account's list by querying every database that holds one of its conversations.
     fn listed(&mut self, node: NodeIndex, search: u64, found: Option<Listed>) {
         let Some(found) = found else {
             if let Some(failed) = self.nodes[node].searches.remove(&search) {
@@ -466,7 +466,7 @@ impl World {
         let Some(running) = self.nodes[node].searches.get(&search) else {
             return;
         };
-        // Everybody has one with the system; no list names it.
+        // Every account has a system conversation, which is not on its list.
         let of_system = placement::system_conversation(&self.accounts[running.member.account]);
         for conversation in found.conversations.into_iter().chain([of_system]) {
             by_database[self.database_of(&conversation.0)].push(conversation);

@@ -75,7 +75,7 @@ impl World {
         }
     }
 
-    /// Requests are made in any phase; the control group refuses those that do not apply.
+    /// Makes a random request in any phase. The control group refuses those that do not apply.
     fn intervene(&mut self, held: &Repartition) {
         let operation = held.progress.plan.operation.clone();
         let mut settings = held.settings;

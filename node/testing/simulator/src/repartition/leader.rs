@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Steps are slow compared with the chat, so that writes fall into every phase.
+    /// Draws a step's latency. Steps are slow compared with the chat, so that writes fall into every phase.
     fn step_latency(&mut self) -> u64 {
         match self.storm && self.chance(0.02) {
             true => self.between(SECOND, 5 * SECOND),

@@ -210,7 +210,7 @@ impl Move<'_> {
         Ok(Done::Drained { left })
     }
 
-    /// The cursor is the number of chunks compared.
+    /// Compares the next chunk. The verification cursor is the number of chunks already compared.
     fn verify(&mut self, chunks: usize) -> Outcome {
         let (mut equal, mut rows, mut next) = (true, 0, None);
         if !self.has_moved()? {
@@ -345,7 +345,7 @@ impl Move<'_> {
         Ok(Done::Cleaned { finished })
     }
 
-    /// Returns whether the range is empty afterwards.
+    /// Deletes one chunk, and returns whether the range is then empty.
     fn delete_chunk(&mut self, database: usize) -> bool {
         let database = &mut self.databases[database];
         let keys = self.keys.iter().copied().filter(|key| database.has_rows(*key));

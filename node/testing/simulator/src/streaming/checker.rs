@@ -1,21 +1,21 @@
-//! What subscribers saw, and what they should have.
+//! Checks the order and continuity of the frames that subscribers receive.
 
 use std::collections::BTreeMap;
 
 use crate::checker::Violation;
 use crate::options::SECOND;
 
-/// Longest silence of a stream, whatever happens to one node or one link.
+/// Longest allowed gap in a stream while one node or one link fails.
 const SILENCE_MAX: u64 = SECOND;
 
-/// One subscriber and one pusher, each in one life.
+/// The session IDs of a subscriber and a pusher.
 type Pair = (u64, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    /// Last number heard.
+    /// The last frame number received.
     heard: BTreeMap<Pair, u32>,
-    /// Since when it is silent.
+    /// When the current gap began.
     silent: BTreeMap<Pair, u64>,
     pub(super) violations: Vec<Violation>,
     pub(super) frames: u64,
@@ -31,7 +31,7 @@ impl Checker {
         }
     }
 
-    /// These should hear each other just now; what is not named need not, and begins anew.
+    /// Checks the gap of each pair that should be receiving frames. The timers of all other pairs are reset.
     pub(super) fn silence(&mut self, now: u64, pairs: &[Pair]) {
         self.silent.retain(|pair, _| pairs.contains(pair));
         for pair in pairs {

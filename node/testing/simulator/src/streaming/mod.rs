@@ -1,9 +1,11 @@
-//! A live stream over nodes that die, stop and come back: `tim-core`'s streams in virtual time.
+//! Simulates `tim-core`'s live streams on nodes that crash, stall and restart.
 //!
-//! Two accounts push from different nodes, and every node has a subscriber. One fault at a time: a node is killed and comes
-//! back empty, a node is stopped for seconds, a link loses what is on it; the others see a death each at a time of its own.
-//! The checker knows what subscribers saw: of each pusher's frames rising numbers, none twice, and, unless its own or the
-//! pusher's node was in trouble, no silence longer than a second.
+//! Two accounts push from different nodes, and every node has a subscriber. There is one fault at a time: a node is
+//! killed and restarts without state, a node is stopped for seconds, or a link drops its messages. Each node detects a
+//! crash at a different time.
+//!
+//! The checker requires that each subscriber receives each pusher's frames in increasing order, without duplicates. No
+//! gap may exceed a second, unless the fault hit the subscriber's or the pusher's own node.
 
 mod checker;
 mod world;
@@ -11,22 +13,21 @@ mod world;
 use crate::checker::Violation;
 use crate::options::Options;
 
-/// What a run came to.
+/// The result of one seed.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Its seed.
     pub seed: u64,
-    /// What was violated; empty is good.
+    /// Empty if all invariants held.
     pub violations: Vec<Violation>,
-    /// Identifies the run; equal for equal seeds and options.
+    /// Equal for equal seeds and options.
     pub trace_hash: u64,
     /// Events handled.
     pub events: u64,
-    /// Faults.
+    /// Faults injected.
     pub faults: u64,
     /// Frames pushed.
     pub pushed: u64,
-    /// Frames that subscribers heard.
+    /// Frames that subscribers received.
     pub heard: u64,
 }
 

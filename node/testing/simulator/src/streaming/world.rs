@@ -1,4 +1,4 @@
-//! Nodes, what is between them, and what happens to them.
+//! The nodes, links and faults of the stream simulation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,22 +18,22 @@ use crate::queue::Queue;
 use crate::trace::Trace;
 
 const NODES: usize = 5;
-/// Accounts that push, each from the node of its number; the first owns the room.
+/// Number of accounts that push, each from the node with the same index. The first owns the room.
 const PUSHERS: usize = 2;
 /// Time between the frames of one pusher.
 const FRAME_INTERVAL: u64 = 40 * MILLISECOND;
-/// How often nodes look at their deadlines.
+/// How often nodes check their deadlines.
 const TICK: u64 = 25 * MILLISECOND;
-/// When faults begin: rights are granted and everybody has subscribed.
+/// When faults begin. By then, permissions are granted and every node has subscribed.
 const FAULTS_BEGIN: u64 = 10 * SECOND;
-/// Who was in trouble itself is given so long to be well again.
+/// Time that a node gets to recover from its own fault.
 const RECOVERY: u64 = 2 * SECOND;
-/// A run with so many violations is ended.
+/// A run stops after this many violations.
 const ENOUGH: usize = 5;
 
 #[derive(Debug)]
 enum Happening {
-    /// A message arrives; which life of the sender wrote it.
+    /// A message arrives. `life` is the boot of the sender.
     Arrive {
         from: usize,
         life: u64,
@@ -45,7 +45,7 @@ enum Happening {
         life: u64,
         node: usize,
     },
-    /// A node sees who serves now.
+    /// A node receives a new view.
     See {
         at: usize,
         view: Arc<View>,
@@ -60,16 +60,16 @@ enum Happening {
     },
 }
 
-/// One node, and the sessions of its present life.
+/// One node, and the sessions of its current boot.
 struct Node {
     streams: Streams,
-    /// Changes with every start; names its sessions as well.
+    /// The boot number, which is also part of its session IDs.
     life: u64,
     alive: bool,
     stopped_until: u64,
     troubled_until: u64,
     subscribed: bool,
-    /// The operation that was asked and has no outcome yet.
+    /// The ID of the pending request.
     asked: Option<u64>,
 }
 
@@ -80,9 +80,9 @@ pub(super) struct World {
     queue: Queue<Happening>,
     trace: Trace,
     nodes: Vec<Node>,
-    /// When the last message between two nodes arrives; the next one is later.
+    /// Arrival time of the last message on each link, which keeps the link in order.
     last: BTreeMap<(usize, usize), u64>,
-    /// A link that loses everything, until when.
+    /// The link that drops all messages, and when it recovers.
     cut: Option<(usize, usize, u64)>,
     room: VirtualRoomId,
     created: bool,
@@ -107,7 +107,7 @@ fn account(number: usize) -> Option<AccountId> {
 }
 
 impl World {
-    /// Nothing only if the names of its parts were no names.
+    /// Returns `None` only if a generated node or room name is invalid.
     pub(super) fn new(options: Options) -> Option<Self> {
         let mut random = ChaCha8Rng::seed_from_u64(options.seed);
         let room: u32 = random.random();
@@ -182,7 +182,7 @@ impl World {
     }
 
     fn happen(&mut self, happening: Happening) {
-        // A stopped node takes everything up later, in order.
+        // A stopped node handles these later, in order.
         if let Happening::Arrive { to: at, .. } | Happening::See { at, .. } = &happening {
             let until = self.nodes[*at].stopped_until;
             if until > self.now {
@@ -302,7 +302,7 @@ impl World {
         }
     }
 
-    /// Deadlines, operations that have to be asked (again), and what should be heard.
+    /// Fires timers, sends or retries requests, and checks for gaps.
     fn tick(&mut self) {
         self.later(TICK, Happening::Tick);
         for at in 0..NODES {
@@ -376,7 +376,7 @@ impl World {
         self.event(pusher, pushed);
     }
 
-    /// One thing goes wrong; the next one when all is well again.
+    /// Injects one fault, and schedules the next for after the recovery.
     fn fault(&mut self) {
         if self.now >= self.options.calm() {
             return;
@@ -405,7 +405,7 @@ impl World {
         }
     }
 
-    /// Everybody sees who serves now, each a little later than it is so.
+    /// Sends the current view to every node, each with its own delay.
     fn tell_views(&mut self) {
         let info = |(place, node): (usize, &Node)| {
             Some(NodeInfo {
@@ -443,7 +443,7 @@ enum Role {
     Pusher,
 }
 
-/// The session of a node's life.
+/// Returns the session ID for a role in one boot of a node.
 fn session(node: usize, life: u64, role: Role) -> SessionId {
     SessionId(life * 100 + node as u64 * 10 + role as u64)
 }

@@ -1,11 +1,11 @@
-//! Every planted bug is found: what the checker does not find there it would not find in earnest.
+//! Checks that every planted bug is found. A checker that misses one would miss a real bug too.
 
 use tim_simulator::{Mutation, Options, run};
 
-/// Seeds within which each bug has to show itself.
+/// Seeds within which each planted bug must be found.
 const SEEDS: u64 = 200;
 
-/// Runs seed after seed until the bug breaks one of the invariants it is expected to break.
+/// Runs seeds until the bug violates one of the expected invariants.
 #[track_caller]
 fn is_found(mutation: Mutation, invariants: &[&str]) {
     let found = (1..=SEEDS).find(|seed| {
@@ -29,7 +29,7 @@ fn acknowledging_before_the_commit_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn a_home_that_retries_by_itself_is_found() {
+fn conflict_retry_in_the_home_is_found() {
     is_found(Mutation::RetryInHome, &["I1"]);
 }
 
@@ -41,13 +41,13 @@ fn a_refusal_that_does_not_raise_the_version_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn asking_the_replica_that_follows_is_found() {
+fn lookup_on_the_secondary_replica_is_found() {
     is_found(Mutation::OtherReplica, &["I4"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn remembering_that_nobody_is_there_is_found() {
+fn caching_an_empty_lookup_is_found() {
     is_found(Mutation::NobodyCached, &["I4"]);
 }
 
@@ -65,7 +65,7 @@ fn a_missed_gap_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn a_home_that_keeps_the_members_it_began_with_is_found() {
+fn stale_room_member_list_is_found() {
     is_found(Mutation::KeepMembers, &["I1"]);
 }
 
@@ -83,19 +83,19 @@ fn live_messages_that_overtake_the_backlog_are_found() {
 
 #[test]
 #[ignore = "slow"]
-fn a_device_that_begins_where_others_are_each_time_is_found() {
+fn treating_known_devices_as_new_is_found() {
     is_found(Mutation::ForgetClasses, &["I2"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_session_that_forgets_who_waits_for_an_echo_is_found() {
+fn dropped_echo_is_found() {
     is_found(Mutation::ForgetEchoes, &["I4"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_frame_that_counts_for_what_is_still_on_its_way_is_found() {
+fn treating_any_frame_as_a_confirmation_is_found() {
     is_found(Mutation::BelieveAnyFrame, &["I2"]);
 }
 

@@ -1,9 +1,9 @@
-//! Ranges that move while nodes write: nothing is lost, and every planted bug of the moving is found.
+//! Ranges that move under writes: no write is lost, and every planted bug is found.
 
 use tim_simulator::moving::{Report, run};
 use tim_simulator::{Mutation, Options};
 
-/// Seeds within which each bug has to show itself.
+/// Seeds within which each planted bug must be found.
 const SEEDS: u64 = 200;
 
 fn moves(seed: u64, mutation: Option<Mutation>) -> Report {
@@ -21,7 +21,7 @@ fn is_found(mutation: Mutation) {
 }
 
 #[test]
-fn ranges_move_back_and_forth_and_nothing_is_lost() {
+fn repeated_range_moves_lose_no_write() {
     let reports: Vec<Report> = (1..=10).map(|seed| moves(seed, None)).collect();
     for report in &reports {
         assert_eq!(report.violations, [], "seed {}", report.seed);
@@ -52,7 +52,7 @@ fn full_a_fence_that_is_read_without_its_lock_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn full_a_change_table_that_is_read_as_a_log_is_found() {
+fn full_removing_a_newer_change_record_is_found() {
     is_found(Mutation::ChangesAsLog);
 }
 

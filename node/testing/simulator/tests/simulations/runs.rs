@@ -1,4 +1,4 @@
-//! Runs without a planted bug: nothing is violated, and a seed is all there is to know of a run.
+//! Runs without a planted bug: all invariants hold, and a seed reproduces its run.
 
 use tim_simulator::{Options, Report, run};
 
@@ -33,13 +33,13 @@ fn full_another_seed_gives_another_trace() {
 }
 
 #[test]
-fn storms_and_quiet_times_violate_nothing() {
+fn chat_invariants_hold_under_faults() {
     assert_invariants(1..=1);
 }
 
 #[test]
 #[ignore = "slow"]
-fn full_storms_and_quiet_times_violate_nothing_for_more_seeds() {
+fn full_chat_invariants_hold_under_faults_for_more_seeds() {
     assert_invariants(2..=5);
 }
 
@@ -83,7 +83,7 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
 
 #[test]
 #[ignore = "slow"]
-fn full_repartitions_during_chat_violate_nothing() {
+fn full_chat_invariants_hold_during_repartitions() {
     for seed in 6..=40 {
         assert_eq!(short(seed).violations, [], "seed {seed}");
     }

@@ -1,9 +1,9 @@
-//! Live streams over nodes that die, stop and come back.
+//! Live streams on nodes that crash, stall and restart.
 
 use tim_simulator::streaming::{Report, run};
 use tim_simulator::{Mutation, Options};
 
-/// Seeds within which each bug has to show itself.
+/// Seeds within which each planted bug must be found.
 const SEEDS: u64 = 50;
 
 fn stream(seed: u64, mutation: Option<Mutation>) -> Report {
@@ -20,7 +20,7 @@ fn is_found(mutation: Mutation) {
 }
 
 #[test]
-fn a_stream_goes_on_in_order_whatever_dies() {
+fn stream_stays_in_order_under_faults() {
     assert_invariants(1..=4);
 }
 
@@ -48,12 +48,12 @@ fn full_a_stream_of_the_same_seed_has_the_same_trace() {
 
 #[test]
 #[ignore = "slow"]
-fn full_a_node_that_passes_on_what_it_has_heard_before_is_found() {
+fn full_forwarding_duplicate_frames_is_found() {
     is_found(Mutation::HearAnyNumber);
 }
 
 #[test]
 #[ignore = "slow"]
-fn full_a_pusher_that_keeps_to_a_dead_relay_is_found() {
+fn full_missing_relay_failover_is_found() {
     is_found(Mutation::KeepToRelay);
 }

@@ -1,11 +1,13 @@
-//! The checks once nothing is owed any more.
+//! The checks that run once replication has caught up.
 //!
 //! Exceptions to D4:
 //!
-//! * History may differ in expired messages, and in a message whose revocation was lost with a database.
-//! * History may differ in a message that was sent to two data centres and revoked, if its sender is deleted before they meet.
-//! * A conversation may differ if the deletion of one of its accounts was lost with a database.
-//! * Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed concurrently with enabling.
+//! - History may differ in expired messages, and in a message whose revocation was lost with a database.
+//! - History may differ in a message that was sent to two data centres and revoked, if its sender is deleted before the
+//!   two copies meet.
+//! - A conversation may differ if the deletion of one of its accounts was lost with a database.
+//! - Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed while encryption
+//!   was being enabled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +24,7 @@ use crate::datacenters::log::Log;
 /// An invariant and how it was violated.
 type Finding = (&'static str, String);
 
-/// What clients can query, apart from history.
+/// The state that clients can query, apart from history.
 #[derive(Debug, PartialEq, Eq)]
 struct Shared {
     relations: Relations,
@@ -198,7 +200,7 @@ impl Ending<'_> {
             .ok_or_else(|| ("D4", format!("the key epochs are {epochs:?}")))
     }
 
-    /// Returns the history that follows from the events, without the messages that are exempt, and those.
+    /// Returns the history that follows from the events, and the exempt messages, which it omits.
     fn expected_history(&self) -> (Vec<(Mid, Tag)>, BTreeSet<Tag>) {
         let (mut listed, mut uncertain) = (BTreeMap::new(), BTreeSet::new());
         for (index, fact) in self.story.facts.iter().enumerate() {

@@ -9,11 +9,11 @@ use super::{Checker, Fact, Story, Tag};
 use crate::datacenters::database::SiteIndex;
 use crate::datacenters::log::Log;
 
-/// What a client knew when it distributed a session key.
+/// The readers known to a client when it distributed a session key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::datacenters) struct Readers {
     members: BTreeSet<AccountId>,
-    /// Each stands for a removed device.
+    /// One rekey for each removed device.
     rekeys: BTreeSet<Tag>,
 }
 
@@ -51,7 +51,7 @@ impl Story {
 }
 
 impl Checker {
-    /// Returns what a client learns when it fetches a conversation's keys.
+    /// Returns the readers that a client sees when it fetches a conversation's keys.
     pub(in crate::datacenters) fn readers(&mut self, conversation: ConversationId, log: &Log) -> Readers {
         self.stories.entry(conversation).or_default().readers(log)
     }
