@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 automountServiceAccountToken: false
@@ -2742,7 +2742,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -2761,7 +2761,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -2783,7 +2783,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -2940,7 +2940,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
@@ -2955,7 +2955,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -2977,7 +2977,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tim-operator-lease}
@@ -2993,7 +2993,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3016,7 +3016,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3037,7 +3037,7 @@ spec:
         app.kubernetes.io/managed-by: kubectl
         app.kubernetes.io/name: tim-operator
         app.kubernetes.io/part-of: timcluster
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -3056,7 +3056,7 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
-        image: timcluster/tim-operator:0.3.0
+        image: timcluster/tim-operator:0.4.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 3
