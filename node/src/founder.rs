@@ -20,7 +20,7 @@ fn failed(error: StoreError) -> FounderError {
     FounderError(error.to_string())
 }
 
-#[async_trait::async_trait]
+#[tim_macros::boxed_impl]
 impl Founder for DatabaseFounder {
     async fn group(&self) -> Result<Option<u64>, FounderError> {
         let replicas = self.databases.bootstrap().map_err(failed)?;

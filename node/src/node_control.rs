@@ -150,7 +150,7 @@ fn api_cause(shown: &crate::status::Cause) -> api::Cause {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl NodeControl for Control {
     async fn status(&self, _: Request<api::StatusRequest>) -> Result<Response<api::StatusReply>, Status> {
         Ok(Response::new(self.status_reply()))

@@ -35,7 +35,7 @@ pub(crate) fn service(node: Arc<Layers>) -> OverviewServer<PeerService> {
     OverviewServer::new(PeerService(node))
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Overview for PeerService {
     async fn node_summary(
         &self,

@@ -61,7 +61,7 @@ pub(crate) fn routes(services: &Services) -> Routes {
 
 type Replies = Pin<Box<dyn Stream<Item = Result<peer::AppendReply, Status>> + Send>>;
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Home for Services {
     type AppendStream = Replies;
 
@@ -87,7 +87,7 @@ impl Home for Services {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Exchange for Services {
     type CarryStream = Pin<Box<dyn Stream<Item = Result<peer::ExchangeReply, Status>> + Send>>;
 
@@ -188,7 +188,7 @@ async fn look_up(
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Presence for Services {
     async fn register(
         &self,
@@ -285,7 +285,7 @@ impl Presence for Services {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Passwords for Services {
     async fn remember(
         &self,
@@ -308,7 +308,7 @@ impl Passwords for Services {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Delivery for Services {
     async fn deliver(
         &self,

@@ -15,8 +15,7 @@ mod socket;
 mod tim_2_0;
 mod web_console;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use access::{Access, AdminState, NewToken, new_token};
 pub use api::document as api_document;

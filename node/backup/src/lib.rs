@@ -15,8 +15,7 @@ mod restore;
 mod segments;
 mod verify;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use cluster::{Cluster, DataCenterRule};
 pub use create::{Progress, create};

@@ -9,8 +9,7 @@ mod datacenters;
 pub mod federation;
 mod shared;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use datacenters::{Border, caller, link};
 pub use shared::calls::{report, status};

@@ -25,8 +25,7 @@ mod unstored;
 mod upgrade;
 mod wheel;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use edge::Edge;
 pub use http::router;

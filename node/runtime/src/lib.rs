@@ -27,7 +27,6 @@ pub mod session;
 pub mod streams;
 pub mod supervisor;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use runtime::{Addresses, Handles, Runtime, server_mark};

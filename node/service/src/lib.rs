@@ -54,8 +54,7 @@ mod transient;
 mod unsolicited;
 pub mod webhooks;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;

@@ -56,7 +56,7 @@ async fn merge(
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl accounts_server::Accounts for Handler {
     async fn merge_accounts(
         &self,

@@ -51,7 +51,7 @@ async fn follow_arrivals(border: &Border) {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl attachments_server::Attachments for Handler {
     async fn list_attachments(
         &self,

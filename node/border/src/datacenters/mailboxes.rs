@@ -194,7 +194,7 @@ pub(super) fn service(border: &Border) -> MailboxesServer<Receiver> {
     MailboxesServer::new(Receiver(border.clone())).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl mailboxes_server::Mailboxes for Receiver {
     async fn merge(
         &self,

@@ -71,7 +71,7 @@ struct Submitted {
     _spans: Vec<Span>,
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Replication for Receiver {
     type ShipStream = ReceiverStream<Result<ShipResponse, Status>>;
 

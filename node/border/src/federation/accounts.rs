@@ -17,7 +17,7 @@ pub(super) fn service(federation: &Federation) -> AccountsServer<Handler> {
     AccountsServer::new(Handler(federation.clone())).max_decoding_message_size(REQUEST_BYTES_MAX)
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Accounts for Handler {
     async fn fetch_accounts(
         &self,

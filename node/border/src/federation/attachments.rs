@@ -94,7 +94,7 @@ async fn authorise(
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Attachments for Handler {
     async fn read_piece(
         &self,

@@ -74,7 +74,7 @@ struct Submitted {
     awaited: Awaited,
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Events for Receiver {
     type ShipStream = ReceiverStream<Result<ShipResponse, Status>>;
 

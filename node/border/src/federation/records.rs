@@ -19,7 +19,7 @@ pub(super) fn service(federation: &Federation) -> RecordsServer<Server> {
     server.max_decoding_message_size(2 * ANNOUNCED_MAX * MAX_RECORD_BYTES)
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Records for Server {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
         let (network, caller) = (&self.0.network, caller(&request)?);

@@ -19,7 +19,7 @@ pub(super) fn service(federation: &Federation) -> SignalsServer<Handler> {
     SignalsServer::new(Handler(federation.clone())).max_decoding_message_size(REQUEST_BYTES_MAX)
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Signals for Handler {
     async fn send_signals(
         &self,

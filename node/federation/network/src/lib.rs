@@ -21,8 +21,7 @@ mod settings;
 mod status;
 mod stream;
 
-/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
-use async_recursion::async_recursion as boxed;
+use tim_macros::boxed;
 
 pub use error::Error;
 pub use hosts::{ANNOUNCED_MAX, HostChange, Hosts};

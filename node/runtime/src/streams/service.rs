@@ -19,7 +19,7 @@ struct Served {
     metrics: Arc<Metrics>,
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Service for Served {
     async fn carry(
         &self,

@@ -82,7 +82,7 @@ pub fn peer_service(mailboxes: &Arc<Mailboxes>) -> MailboxesServer<Receiver> {
     MailboxesServer::new(Receiver(Arc::clone(mailboxes)))
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl mailboxes_server::Mailboxes for Receiver {
     async fn announce(
         &self,

@@ -43,7 +43,7 @@ struct Endpoint {
     to: Recipient,
 }
 
-#[async_trait::async_trait]
+#[tim_macros::boxed_impl]
 impl Consumer for Endpoint {
     fn recipient(&self) -> Recipient {
         self.to

@@ -24,7 +24,7 @@ const HEARTBEAT_PATH: &str = "/tim.border.v1.Link/Heartbeat";
 #[derive(Debug, Clone, Default)]
 pub(super) struct Session(Arc<Mutex<Option<Verified>>>);
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Link for BorderLink {
     async fn heartbeat(
         &self,

@@ -58,7 +58,7 @@ fn deliver(border: &Border, frame: ForwardedFrame) -> Option<()> {
     Some(())
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Sessions for Server {
     type GossipStream = Closed;
     type ForwardStream = Closed;
@@ -84,7 +84,7 @@ impl Sessions for Server {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Coordinates for Server {
     type GossipStream = Closed;
 

@@ -34,7 +34,7 @@ impl Handler {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Repair for Handler {
     async fn read_snapshot(
         &self,

@@ -28,7 +28,7 @@ pub(in crate::federation) fn service(federation: &Federation) -> HostingServer<H
 
 pub(in crate::federation) struct Handler(Federation);
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Hosting for Handler {
     async fn sync_account(
         &self,

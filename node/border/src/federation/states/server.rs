@@ -33,7 +33,7 @@ enum Verdict {
     Discard,
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl States for Server {
     async fn merge_cursors(
         &self,

@@ -15,7 +15,7 @@ impl Network {
     }
 }
 
-#[tonic::async_trait]
+#[tim_macros::boxed_impl]
 impl Directory for Network {
     async fn find(&self, request: Request<DirectoryKey>) -> Result<Response<DirectoryRecord>, Status> {
         caller(&request)?;

@@ -1,0 +1,181 @@
+//! Attributes that keep the node's async code quick to compile.
+//!
+//! `async_trait` and similar macros give each borrow its own lifetime and relate them in a `where` clause. With such a
+//! clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and repeats them in every function.
+
+use proc_macro::TokenStream;
+use quote::{format_ident, quote};
+use syn::visit_mut::{self, VisitMut};
+use syn::{
+    FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments, Path, ReceiverKind,
+    ReturnType, Type, TypeFnPtr, TypePath, TypeReference, parse_macro_input, parse_quote,
+};
+
+/// Makes an `async fn` return a boxed `Send` future, so that the crates that await it do not compile its body again.
+///
+/// All elided lifetimes of the arguments become one. An argument that is invariant in a lifetime, such as `&mut Foo<'_>`,
+/// needs a named lifetime or a function without this attribute.
+#[proc_macro_attribute]
+pub fn boxed(_: TokenStream, function: TokenStream) -> TokenStream {
+    let mut function = parse_macro_input!(function as ImplItemFn);
+    box_future(&mut function);
+    quote!(#function).into()
+}
+
+/// Replaces `#[tonic::async_trait]` on an implementation for a type of this crate.
+///
+/// The body of each async method moves into a [`macro@boxed`] inherent method, which the trait's method calls.
+#[proc_macro_attribute]
+pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
+    let mut implementation = parse_macro_input!(implementation as ItemImpl);
+    let Some((trait_path, _)) = implementation.trait_.clone() else {
+        return quote!(compile_error!("use #[boxed] on the methods of an inherent impl");).into();
+    };
+    let bodies = implementation.items.iter_mut().filter_map(|item| match item {
+        ImplItem::Fn(method) if method.sig.asyncness.is_some() => Some(move_body(method, &trait_path)),
+        _ => None,
+    });
+    let bodies: Vec<ImplItemFn> = bodies.collect();
+    let (generics, _, where_clause) = implementation.generics.split_for_impl();
+    let self_type = &implementation.self_ty;
+    quote! {
+        impl #generics #self_type #where_clause { #(#bodies)* }
+        #[::tonic::async_trait]
+        #implementation
+    }
+    .into()
+}
+
+fn box_future(function: &mut ImplItemFn) {
+    let signature = &mut function.sig;
+    let mut borrows = Borrows(None);
+    for input in &mut signature.inputs {
+        borrows.visit_fn_arg_mut(input);
+    }
+    let lifetime = borrows.0.iter();
+    if let Some(lifetime) = &borrows.0 {
+        signature.generics.params.insert(0, parse_quote!(#lifetime));
+    }
+    let output = match &signature.output {
+        ReturnType::Default => quote!(()),
+        ReturnType::Type(_, output) => quote!(#output),
+    };
+    signature.asyncness = None;
+    signature.output = parse_quote! {
+        -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = #output> + Send #(+ #lifetime)*>>
+    };
+    let statements = &function.block.stmts;
+    // An async block infers its type from its first `return`. This one makes later values coerce to the declared type.
+    function.block = parse_quote!({
+        Box::pin(async move {
+            if let Some(output) = None::<#output> {
+                return output;
+            }
+            #(#statements)*
+        })
+    });
+    function.attrs.push(parse_quote! {
+        #[allow(clippy::type_complexity, reason = "the declared return type is simple")]
+    });
+}
+
+/// Returns a boxed inherent method with the body of `method`, and makes `method` call it.
+fn move_body(method: &mut ImplItemFn, trait_path: &Path) -> ImplItemFn {
+    let mut body = method.clone();
+    let trait_name = trait_path.segments.last().map(|last| last.ident.to_string());
+    let name = format_ident!(
+        "{}_for_{}",
+        method.sig.ident,
+        trait_name.unwrap_or_default().to_lowercase()
+    );
+    body.sig.ident = name.clone();
+    AssociatedTypes(trait_path).visit_impl_item_fn_mut(&mut body);
+    box_future(&mut body);
+
+    let mut arguments = Vec::new();
+    for (index, input) in method.sig.inputs.iter_mut().enumerate() {
+        arguments.push(match input {
+            FnArg::Receiver(receiver) => receiver.self_token.into(),
+            FnArg::Typed(typed) => {
+                let argument = format_ident!("argument_{index}");
+                *typed.pat = parse_quote!(#argument);
+                argument
+            }
+        });
+    }
+    method.attrs.clear();
+    method.block = parse_quote!({ Self::#name(#(#arguments),*).await });
+    body
+}
+
+/// Gives every elided lifetime one name, which it holds if there was any.
+struct Borrows(Option<Lifetime>);
+
+impl Borrows {
+    fn lifetime(&mut self) -> Lifetime {
+        self.0.get_or_insert_with(|| parse_quote!('boxed)).clone()
+    }
+}
+
+impl VisitMut for Borrows {
+    fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
+        if lifetime.ident == "_" {
+            *lifetime = self.lifetime();
+        }
+    }
+
+    fn visit_receiver_kind_mut(&mut self, kind: &mut ReceiverKind) {
+        if let ReceiverKind::Reference(_, lifetime @ None, _) = kind {
+            *lifetime = Some(self.lifetime());
+        }
+        visit_mut::visit_receiver_kind_mut(self, kind);
+    }
+
+    fn visit_type_reference_mut(&mut self, reference: &mut TypeReference) {
+        reference.lifetime.get_or_insert_with(|| self.lifetime());
+        visit_mut::visit_type_reference_mut(self, reference);
+    }
+
+    // The lifetimes in `Fn(&T)` and `fn(&T)` belong to the callback.
+    fn visit_parenthesized_generic_arguments_mut(&mut self, _: &mut ParenthesizedGenericArguments) {}
+
+    fn visit_type_fn_ptr_mut(&mut self, _: &mut TypeFnPtr) {}
+}
+
+/// Rewrites `Self::Name` as `<Self as Trait>::Name`, which an inherent method requires.
+struct AssociatedTypes<'a>(&'a Path);
+
+impl VisitMut for AssociatedTypes<'_> {
+    fn visit_type_mut(&mut self, visited: &mut Type) {
+        if let Type::Path(TypePath {
+            qself: None, path, ..
+        }) = visited
+            && path.segments.len() == 2
+            && path.segments[0].ident == "Self"
+        {
+            let (trait_path, name) = (self.0, &path.segments[1]);
+            *visited = parse_quote!(<Self as #trait_path>::#name);
+        }
+        visit_mut::visit_type_mut(self, visited);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn borrows_share_one_lifetime_without_a_where_clause() {
+        let mut function: ImplItemFn = parse_quote! {
+            async fn change(&self, name: &'static str, rows: &[Row<'_>], change: &dyn Fn(&mut Row)) {}
+        };
+        box_future(&mut function);
+        let expected: syn::Signature = parse_quote! {
+            fn change<'boxed>(
+                &'boxed self, name: &'static str, rows: &'boxed [Row<'boxed>], change: &'boxed dyn Fn(&mut Row)
+            ) -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = ()> + Send + 'boxed>>
+        };
+        let signature = &function.sig;
+        assert_eq!(quote!(#signature).to_string(), quote!(#expected).to_string());
+    }
+}
