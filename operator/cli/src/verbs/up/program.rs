@@ -1,4 +1,4 @@
-//! The program of the nodes: the one beside this one, built first when everything runs through cargo.
+//! Finds the node binary beside the CLI. Under `cargo run`, builds it first.
 
 use crate::failure::{Failure, Outcome};
 use crate::invocation::runs_through_cargo;
@@ -9,10 +9,10 @@ use tim_catalogue::command_line;
 
 const NAME: &str = "tim-node";
 
-/// Finds the program; builds it first with the profile of this one when started through cargo.
+/// Returns the path of the node binary. Under `cargo run`, first builds it with the CLI's profile.
 ///
 /// # Errors
-/// It is not there, or does not build.
+/// The binary is missing, or the build fails.
 pub(in crate::verbs) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf> {
     let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
     let folder = own.parent().unwrap_or_else(|| Path::new("."));
@@ -47,7 +47,13 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
         // The feature set that this binary was built with, so only linking is left.
         command.args(["--package", "tim-cli", "--features", "tim-cli/build-node"]);
     }
-    // Without work to do cargo takes a moment and has nothing to say; its progress bar appears when it has.
+    if cfg!(feature = "test-features") {
+        // The settings of the alias `tim` in .cargo/config.toml.
+        command.args(["--features", "tim-cli/test-features"]);
+        for setting in ["incremental", "debug-assertions", "overflow-checks"] {
+            command.args(["--config", &format!("profile.dev.{setting}=false")]);
+        }
+    }
     let status = command.status().map_err(|error| Failure::unexpected(&error))?;
     if status.success() {
         return Ok(());
@@ -59,7 +65,7 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
     ))
 }
 
-/// The profile whose folder that is; only `dev` has another name there.
+/// Returns the Cargo profile that writes to this directory.
 fn profile_of(folder: &Path) -> String {
     match folder.file_name().and_then(|name| name.to_str()) {
         Some("debug") | None => "dev".to_owned(),
@@ -72,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_folder_tells_the_profile() {
+    fn profile_follows_from_the_directory() {
         assert_eq!(profile_of(Path::new("/target/debug")), "dev");
         assert_eq!(profile_of(Path::new("/target/local")), "local");
         assert_eq!(profile_of(Path::new("/target/release")), "release");
