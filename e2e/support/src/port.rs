@@ -45,8 +45,12 @@ pub fn free_port() -> Result<u16> {
 fn is_free(port: u16) -> Result<bool> {
     let probe = TcpSocket::new_v4()?;
     probe.set_reuseaddr(true)?;
-    let udp_sockets = std::fs::read_to_string("/proc/net/udp")?;
-    let is_free_for_udp = !udp_sockets.contains(&format!(":{port:04X} "));
+    let is_free_for_udp = if cfg!(target_os = "linux") {
+        !std::fs::read_to_string("/proc/net/udp")?.contains(&format!(":{port:04X} "))
+    } else {
+        // Without a table of sockets, only binding shows it.
+        std::net::UdpSocket::bind(("127.0.0.1", port)).is_ok()
+    };
     Ok(is_free_for_udp && probe.bind(([127, 0, 0, 1], port).into()).is_ok())
 }
 
