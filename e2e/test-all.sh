@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
-#   e2e/test-all.sh              lints and tests, with real databases, a real browser and a real Kubernetes
+#   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser and Kubernetes
 #   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, API docs, long simulations, fuzzing and release builds
-#   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql upgrade docs simulation fuzz release
-#
+#   e2e/test-all.sh TIER...      only these: install default style processes servers kubernetes mysql upgrade docs simulation fuzz release
+#                                (`tests` stands for default, processes and servers)
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
 # Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
 set -uo pipefail
@@ -16,7 +16,6 @@ export CARGO_TERM_COLOR=never
 [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 readonly BINARIES=$CARGO_TARGET_DIR/debug
 readonly SIMULATION_SEEDS=${TIM_TEST_SEEDS:-300} FUZZ_SECONDS=${TIM_TEST_FUZZ_SECONDS:-300}
-readonly WORKSPACE=(--locked --workspace --features tim-e2e/kubernetes)
 readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45 TMPFS_GB_MIN=8
 PATH=${TIM_TEST_BIN:-$CACHE/bin}:$PATH
 logs=$(mktemp -d) memory=
@@ -50,7 +49,7 @@ timed() {
 
 # Writes a command's output to LOG, and shows all but the lines of passed tests.
 logged() {
-    "${@:2}" 2>&1 | tee "$1" | grep --line-buffered --text -vE '^ +PASS \[|^test .* \.\.\. ok( <.*)?$'
+    "${@:2}" 2>&1 | tee "$1" | grep --line-buffered --text -vE '^ +PASS \[|^test .* \.\.\. (ok( <.*)?|ignored.*)$'
     return "${PIPESTATUS[0]}"
 }
 
@@ -107,21 +106,37 @@ memory_directory() {
 
 build() {
     e2e/build-programs &&
-        cargo nextest list "${WORKSPACE[@]}" --list-type binaries-only --message-format json >"$logs/.binaries" &&
+        RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo nextest list --locked --list-type binaries-only --message-format json >"$logs/.binaries" &&
         cargo metadata --locked --format-version 1 >"$logs/.metadata"
 }
 
-# The ignored tests are those that need an installed program, such as a browser.
-nextest() {
-    TMPDIR=${memory:-${TMPDIR:-/tmp}} cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
-        --run-ignored all --status-level pass "$@"
+# Runs the README's test command, on the build that clippy has checked.
+cargo_test() {
+    local log=$logs/.cargo-test
+    TMPDIR=${memory:-${TMPDIR:-/tmp}} TIM_TEST_NO_SERVERS=1 RUSTC_WORKSPACE_WRAPPER=clippy-driver \
+        timeout 3600 cargo test --locked --no-fail-fast 2>&1 | tee "$log" || return
+    ! grep -E '^test (.*::)?full_.* ok$' "$log" || { echo 'the tests above have the prefix full_: add #[ignore = "slow"]'; return 1; }
 }
 
-# shared_servers DIRECTORY NAME ARGUMENT...: runs a test binary whose tests share servers, in one process.
+# The build runs clippy in place of rustc, and Cargo repeats its warnings.
+clippy_warnings() {
+    local output
+    output=$(e2e/build-programs 2>&1) && ! grep -q '^warning' <<<"$output" && return
+    echo "$output"
+    return 1
+}
+
+# Runs the tests that `cargo test` ignores.
+nextest() {
+    TMPDIR=${memory:-${TMPDIR:-/tmp}} cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
+        --run-ignored only --status-level pass "$@"
+}
+
+# shared_servers DIRECTORY NAME ARGUMENT...: runs the ignored tests of a binary whose tests share servers, in one process.
 shared_servers() {
     local skip=(--skip ::full_)
     [ -z "${TIM_TEST_FULL:-}" ] || skip=()
-    timeout 5400 env --chdir="$1" TMPDIR="${memory:-${TMPDIR:-/tmp}}" "$BINARIES/tests/$2" "${skip[@]}" "${@:3}"
+    timeout 5400 env --chdir="$1" TMPDIR="${memory:-${TMPDIR:-/tmp}}" "$BINARIES/tests/$2" --ignored "${skip[@]}" "${@:3}"
 }
 
 # RUSTC_BOOTSTRAP lets the stable test harness report each test's time.
@@ -132,14 +147,19 @@ install_tier() {
     [ -z "${TIM_TEST_FULL:-}" ] || step "install push verifiers" e2e/push/install
 }
 
-tests_tier() {
-    local profile=full
-    [ -n "${TIM_TEST_FULL:-}" ] || { profile=default && export PROPTEST_CASES=64; }
+default_tier() { step "cargo test" cargo_test; }
+
+processes_tier() {
+    local profile=default
+    [ -z "${TIM_TEST_FULL:-}" ] || profile=full
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
-    step "unit, simulation, process and browser tests" nextest --profile "$profile"
-    step "store on SQLite, PostgreSQL and MariaDB" store_tests
-    step "protocol conformance" shared_servers node conformance
+    step "scenarios with processes, the CLI and the browser" nextest --profile "$profile"
     step "TypeScript SDK" npm test --silent --prefix node/sdk
+}
+
+servers_tier() {
+    step "store on PostgreSQL and MariaDB" store_tests
+    step "protocol conformance on PostgreSQL and MariaDB" shared_servers node conformance
 }
 
 # With --full, the scenarios run on a release's artifacts: those in TIM_TEST_ARTIFACTS, or newly built ones.
@@ -166,7 +186,7 @@ style_tier() {
     step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push examples/bot
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
-    step "clippy" cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings
+    step "clippy" clippy_warnings
 }
 
 mysql_tier() {
@@ -181,10 +201,7 @@ upgrade_tier() {
         step "with the last release" nextest --profile upgrade
 }
 
-docs_tier() {
-    step "documentation tests" cargo test --quiet "${WORKSPACE[@]}" --doc
-    RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --workspace --no-deps --quiet
-}
+docs_tier() { RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --no-deps --quiet; }
 
 simulation_tier() { step "simulation, $SIMULATION_SEEDS seeds" cargo sim --seeds "$SIMULATION_SEEDS" --from 1; }
 
@@ -195,14 +212,16 @@ release_tier() {
     step "cargo install --git" e2e/release/check git
 }
 
-readonly DEFAULT_TIERS=(install style tests kubernetes)
+readonly DEFAULT_TIERS=(install default style processes servers kubernetes)
 readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
     case $argument in
         --full) export TIM_TEST_FULL=1 && implied=("${ALL_TIERS[@]}") ;;
         -h | --help) sed -n '2,8s/^# \?//p' e2e/test-all.sh && exit ;;
-        unit | examples | browser) tiers+=(tests) ;;
+        tests) tiers+=(default processes servers) ;;
+        unit) tiers+=(default) ;;
+        examples | browser) tiers+=(processes) ;;
         licences) tiers+=(style) ;;
         *)
             [[ " ${ALL_TIERS[*]} " == *" $argument "* ]] || { echo "unknown tier \"$argument\"; choose from: ${ALL_TIERS[*]}" >&2; exit 2; }
@@ -211,6 +230,8 @@ for argument; do
     esac
 done
 [ ${#tiers[@]} -gt 0 ] || tiers=("${implied[@]}")
+[ -z "${TIM_TEST_FULL:-}" ] || export PROPTEST_CASES=${PROPTEST_CASES:-256}
+[[ " ${TIM_TEST_SKIP:-} " != *" tests "* ]] || TIM_TEST_SKIP+=" default processes servers"
 for tier in "${tiers[@]}"; do runs "$tier" || skipped+=("$tier"); done
 
 build_tier() {
@@ -222,10 +243,14 @@ build_tier() {
 run_tiers() {
     local tier
     if runs install; then timed tier_times install install_tier || return; fi
-    if runs tests || runs kubernetes || runs mysql || runs upgrade; then timed tier_times build build_tier || return; fi
-    if runs style; then timed tier_times style style_tier; fi
+    for tier in default processes servers kubernetes mysql upgrade; do
+        if runs "$tier"; then
+            timed tier_times build build_tier || return
+            break
+        fi
+    done
     memory=$(memory_directory) || echo "test databases stay on disk: /dev/shm is noexec or has less than $TMPFS_GB_MIN GB available"
-    for tier in "${ALL_TIERS[@]:2}"; do
+    for tier in "${ALL_TIERS[@]:1}"; do
         if runs "$tier"; then timed tier_times "$tier" "${tier}_tier"; fi
     done
 }

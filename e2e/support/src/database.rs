@@ -377,8 +377,18 @@ fn is_root() -> bool {
     fs::metadata("/proc/self").is_ok_and(|metadata| std::os::unix::fs::MetadataExt::uid(&metadata) == 0)
 }
 
+/// Fails in CI's run of `cargo test`, which must also pass on a machine without servers.
+fn check_servers_allowed() -> Result<()> {
+    anyhow::ensure!(
+        std::env::var_os("TIM_TEST_NO_SERVERS").is_none(),
+        "this test starts a server: mark it #[ignore = \"needs a database server\"]"
+    );
+    Ok(())
+}
+
 /// Finds a binary on `PATH` or in the directories where distributions install servers.
 fn binary(name: &str, package: &str) -> Result<PathBuf> {
+    check_servers_allowed()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .chain(["/usr/sbin", "/usr/local/sbin", "/sbin"].map(PathBuf::from))
@@ -388,6 +398,7 @@ fn binary(name: &str, package: &str) -> Result<PathBuf> {
 }
 
 fn postgres_binary(name: &str) -> Result<PathBuf> {
+    check_servers_allowed()?;
     let newest = fs::read_dir("/usr/lib/postgresql")
         .into_iter()
         .flatten()
