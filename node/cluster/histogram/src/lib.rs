@@ -7,6 +7,8 @@
 //! provides only the names and signatures that our build of openraft calls. It is not derived from the original.
 //! `docs/design/build-and-test.md` has the reasons, and the condition for removing it.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod chart;
 
 use std::fmt;
