@@ -373,11 +373,11 @@ fn names_in_the_catalogue() -> std::collections::HashMap<String, String> {
     let mut names = std::collections::HashMap::new();
     for path in paths {
         let text = std::fs::read_to_string(path).unwrap();
-        for part in text.split("pub static ").skip(1) {
-            let Some((name, rest)) = part.split_once(": Cause = Cause {") else {
-                continue;
-            };
-            names.insert(codes(rest)[0].to_owned(), name.to_owned());
+        // An entry of `causes!` begins with `CONSTANT = "CODE" {`.
+        for (name, rest) in text.lines().filter_map(|line| line.split_once(" = \"")) {
+            if let [code] = codes(rest)[..] {
+                names.insert(code.to_owned(), name.trim().to_owned());
+            }
         }
     }
     names

@@ -22,6 +22,39 @@ pub struct Cause {
     pub severity: Severity,
 }
 
+/// Declares one [`Cause`] static per entry, documented by its `what`, and `ALL`, which lists them in the order written.
+/// Keep the entries sorted by code.
+macro_rules! causes {
+    ($(
+        $constant:ident = $code:literal {
+            name: $name:literal,
+            reason: $reason:literal,
+            what: $what:literal,
+            why: $why:literal,
+            meaning: $meaning:literal,
+            remedy: $remedy:literal,
+            severity: $severity:ident,
+        }
+    )+) => {
+        $(
+            #[doc = concat!($code, ": ", $what)]
+            pub static $constant: $crate::Cause = $crate::Cause {
+                code: $code,
+                name: $name,
+                reason: $reason,
+                what: $what,
+                why: $why,
+                meaning: $meaning,
+                remedy: $remedy,
+                severity: $crate::Severity::$severity,
+            };
+        )+
+
+        pub(crate) static ALL: &[&$crate::Cause] = &[$(&$constant),+];
+    };
+}
+pub(crate) use causes;
+
 /// Whether a failure is transient or needs action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {

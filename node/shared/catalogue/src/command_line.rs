@@ -1,437 +1,336 @@
 //! Class L: the command line.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// No local cluster was found.
-pub static NOT_A_CLUSTER_DIRECTORY: Cause = Cause {
-    code: "TIM-L101",
-    name: "no_local_cluster",
-    reason: "NoLocalCluster",
-    what: "No local cluster was found.",
-    why: "The directory does not contain a .tim directory.",
-    meaning: "No server was contacted.",
-    remedy: "run tim up here, or select another directory with --dir",
-    severity: Severity::Stays,
-};
+causes! {
+    NOT_A_CLUSTER_DIRECTORY = "TIM-L101" {
+        name: "no_local_cluster",
+        reason: "NoLocalCluster",
+        what: "No local cluster was found.",
+        why: "The directory does not contain a .tim directory.",
+        meaning: "No server was contacted.",
+        remedy: "run tim up here, or select another directory with --dir",
+        severity: Stays,
+    }
 
-/// The requested port is in use.
-pub static PORT_TAKEN: Cause = Cause {
-    code: "TIM-L102",
-    name: "port_taken",
-    reason: "PortTaken",
-    what: "The requested port is in use.",
-    why: "Another process is listening on it.",
-    meaning: "Nothing was started.",
-    remedy: "choose another port with --port, or omit --port to use a free one",
-    severity: Severity::Stays,
-};
+    PORT_TAKEN = "TIM-L102" {
+        name: "port_taken",
+        reason: "PortTaken",
+        what: "The requested port is in use.",
+        why: "Another process is listening on it.",
+        meaning: "Nothing was started.",
+        remedy: "choose another port with --port, or omit --port to use a free one",
+        severity: Stays,
+    }
 
-/// The local cluster is already running.
-pub static ALREADY_RUNNING: Cause = Cause {
-    code: "TIM-L103",
-    name: "already_running",
-    reason: "AlreadyRunning",
-    what: "The local cluster is already running.",
-    why: "Another tim up process holds its lock.",
-    meaning: "Nothing was changed.",
-    remedy: "use the running cluster, or stop it with tim down",
-    severity: Severity::Stays,
-};
+    ALREADY_RUNNING = "TIM-L103" {
+        name: "already_running",
+        reason: "AlreadyRunning",
+        what: "The local cluster is already running.",
+        why: "Another tim up process holds its lock.",
+        meaning: "Nothing was changed.",
+        remedy: "use the running cluster, or stop it with tim down",
+        severity: Stays,
+    }
 
-/// The cluster was not found.
-pub static UNKNOWN_CLUSTER: Cause = Cause {
-    code: "TIM-L104",
-    name: "unknown_cluster",
-    reason: "UnknownCluster",
-    what: "The cluster was not found.",
-    why: "The name is misspelt, or the cluster is in another directory, namespace or context.",
-    meaning: "No server was contacted.",
-    remedy: "use one of the listed names",
-    severity: Severity::Stays,
-};
+    UNKNOWN_CLUSTER = "TIM-L104" {
+        name: "unknown_cluster",
+        reason: "UnknownCluster",
+        what: "The cluster was not found.",
+        why: "The name is misspelt, or the cluster is in another directory, namespace or context.",
+        meaning: "No server was contacted.",
+        remedy: "use one of the listed names",
+        severity: Stays,
+    }
 
-/// The error code is unknown.
-pub static UNKNOWN_CODE: Cause = Cause {
-    code: "TIM-L105",
-    name: "unknown_code",
-    reason: "UnknownCode",
-    what: "The error code is unknown.",
-    why: "The code is misspelt or belongs to another version.",
-    meaning: "Nothing was changed.",
-    remedy: "run tim explain without arguments to list all codes",
-    severity: Severity::Stays,
-};
+    UNKNOWN_CODE = "TIM-L105" {
+        name: "unknown_code",
+        reason: "UnknownCode",
+        what: "The error code is unknown.",
+        why: "The code is misspelt or belongs to another version.",
+        meaning: "Nothing was changed.",
+        remedy: "run tim explain without arguments to list all codes",
+        severity: Stays,
+    }
 
-/// The command line is invalid.
-pub static USAGE: Cause = Cause {
-    code: "TIM-L106",
-    name: "usage",
-    reason: "Usage",
-    what: "The command line is invalid.",
-    why: "An option or argument is unknown, is missing or has an invalid value.",
-    meaning: "No server was contacted.",
-    remedy: "run tim help, or add --help to the subcommand",
-    severity: Severity::Stays,
-};
+    USAGE = "TIM-L106" {
+        name: "usage",
+        reason: "Usage",
+        what: "The command line is invalid.",
+        why: "An option or argument is unknown, is missing or has an invalid value.",
+        meaning: "No server was contacted.",
+        remedy: "run tim help, or add --help to the subcommand",
+        severity: Stays,
+    }
 
-/// An unexpected error occurred.
-pub static UNEXPECTED: Cause = Cause {
-    code: "TIM-L107",
-    name: "unexpected",
-    reason: "Unexpected",
-    what: "An unexpected error occurred.",
-    why: "The message includes the underlying system or library error.",
-    meaning: "Acknowledged messages are preserved.",
-    remedy: "check tim logs, and include this message in a bug report",
-    severity: Severity::Stays,
-};
+    UNEXPECTED = "TIM-L107" {
+        name: "unexpected",
+        reason: "Unexpected",
+        what: "An unexpected error occurred.",
+        why: "The message includes the underlying system or library error.",
+        meaning: "Acknowledged messages are preserved.",
+        remedy: "check tim logs, and include this message in a bug report",
+        severity: Stays,
+    }
 
-/// The tim-node binary was not found.
-pub static NODE_PROGRAM_MISSING: Cause = Cause {
-    code: "TIM-L108",
-    name: "node_program_missing",
-    reason: "NodeProgramMissing",
-    what: "The tim-node binary was not found.",
-    why: "It must be in the same directory as tim.",
-    meaning: "Nothing was started.",
-    remedy: "in a checkout, run cargo tim up, or install both binaries with cargo install --locked \
-     --git URL tim-cli tim-node",
-    severity: Severity::Stays,
-};
+    NODE_PROGRAM_MISSING = "TIM-L108" {
+        name: "node_program_missing",
+        reason: "NodeProgramMissing",
+        what: "The tim-node binary was not found.",
+        why: "It must be in the same directory as tim.",
+        meaning: "Nothing was started.",
+        remedy: "in a checkout, run cargo tim up, or install both binaries with cargo install --locked \
+             --git URL tim-cli tim-node",
+        severity: Stays,
+    }
 
-/// cargo could not build tim-node.
-pub static BUILD_FAILED: Cause = Cause {
-    code: "TIM-L109",
-    name: "build_failed",
-    reason: "BuildFailed",
-    what: "cargo could not build tim-node.",
-    why: "The compiler output shows the cause.",
-    meaning: "Nothing was started.",
-    remedy: "fix the compiler errors",
-    severity: Severity::Stays,
-};
+    BUILD_FAILED = "TIM-L109" {
+        name: "build_failed",
+        reason: "BuildFailed",
+        what: "cargo could not build tim-node.",
+        why: "The compiler output shows the cause.",
+        meaning: "Nothing was started.",
+        remedy: "fix the compiler errors",
+        severity: Stays,
+    }
 
-/// The manifests do not contain the TimCluster to start.
-pub static NOT_ONE_CLUSTER: Cause = Cause {
-    code: "TIM-L110",
-    name: "not_one_cluster",
-    reason: "NotOneCluster",
-    what: "The manifests do not contain the TimCluster to start.",
-    why: "They contain no TimCluster, or none with the requested name.",
-    meaning: "Nothing was changed.",
-    remedy: "specify a manifest that contains it",
-    severity: Severity::Stays,
-};
+    NOT_ONE_CLUSTER = "TIM-L110" {
+        name: "not_one_cluster",
+        reason: "NotOneCluster",
+        what: "The manifests do not contain the TimCluster to start.",
+        why: "They contain no TimCluster, or none with the requested name.",
+        meaning: "Nothing was changed.",
+        remedy: "specify a manifest that contains it",
+        severity: Stays,
+    }
 
-/// The command timed out.
-pub static WAIT_RAN_OUT: Cause = Cause {
-    code: "TIM-L111",
-    name: "wait_ran_out",
-    reason: "WaitRanOut",
-    what: "The command timed out.",
-    why: "The expected state was not reached within --timeout.",
-    meaning: "The operation continues in the background.",
-    remedy: "check progress with tim status, or retry with a longer --timeout",
-    severity: Severity::Retried,
-};
+    WAIT_RAN_OUT = "TIM-L111" {
+        name: "wait_ran_out",
+        reason: "WaitRanOut",
+        what: "The command timed out.",
+        why: "The expected state was not reached within --timeout.",
+        meaning: "The operation continues in the background.",
+        remedy: "check progress with tim status, or retry with a longer --timeout",
+        severity: Retried,
+    }
 
-/// The command deletes or moves data and was not confirmed.
-pub static NEEDS_CONFIRMATION: Cause = Cause {
-    code: "TIM-L112",
-    name: "needs_confirmation",
-    reason: "NeedsConfirmation",
-    what: "The command deletes or moves data and was not confirmed.",
-    why: "There is no interactive terminal, or the input did not match the cluster name.",
-    meaning: "Nothing was changed.",
-    remedy: "add --yes",
-    severity: Severity::Stays,
-};
+    NEEDS_CONFIRMATION = "TIM-L112" {
+        name: "needs_confirmation",
+        reason: "NeedsConfirmation",
+        what: "The command deletes or moves data and was not confirmed.",
+        why: "There is no interactive terminal, or the input did not match the cluster name.",
+        meaning: "Nothing was changed.",
+        remedy: "add --yes",
+        severity: Stays,
+    }
 
-/// A node exits repeatedly.
-pub static NODE_DOES_NOT_START: Cause = Cause {
-    code: "TIM-L113",
-    name: "node_does_not_start",
-    reason: "NodeDoesNotStart",
-    what: "A node exits repeatedly.",
-    why: "The end of its log shows the cause.",
-    meaning: "The node is restarted with increasing backoff. Other nodes keep running.",
-    remedy: "read the log file named in the message",
-    severity: Severity::Retried,
-};
+    NODE_DOES_NOT_START = "TIM-L113" {
+        name: "node_does_not_start",
+        reason: "NodeDoesNotStart",
+        what: "A node exits repeatedly.",
+        why: "The end of its log shows the cause.",
+        meaning: "The node is restarted with increasing backoff. Other nodes keep running.",
+        remedy: "read the log file named in the message",
+        severity: Retried,
+    }
 
-/// The server is unreachable.
-pub static SERVER_UNREACHABLE: Cause = Cause {
-    code: "TIM-L114",
-    name: "server_unreachable",
-    reason: "ServerUnreachable",
-    what: "The server is unreachable.",
-    why: "The server is down or the address is wrong.",
-    meaning: "Nothing was sent.",
-    remedy: "check the addresses with tim status",
-    severity: Severity::Retried,
-};
+    SERVER_UNREACHABLE = "TIM-L114" {
+        name: "server_unreachable",
+        reason: "ServerUnreachable",
+        what: "The server is unreachable.",
+        why: "The server is down or the address is wrong.",
+        meaning: "Nothing was sent.",
+        remedy: "check the addresses with tim status",
+        severity: Retried,
+    }
 
-/// The server rejected an account used by tim chat or tim bench.
-pub static ACCOUNT_REFUSED: Cause = Cause {
-    code: "TIM-L115",
-    name: "account_refused",
-    reason: "AccountRefused",
-    what: "The server rejected an account used by tim chat or tim bench.",
-    why: "The name is invalid or is registered with a different password.",
-    meaning: "Nothing was sent.",
-    remedy: "choose another name with --as, or supply the existing account's password",
-    severity: Severity::Stays,
-};
+    ACCOUNT_REFUSED = "TIM-L115" {
+        name: "account_refused",
+        reason: "AccountRefused",
+        what: "The server rejected an account used by tim chat or tim bench.",
+        why: "The name is invalid or is registered with a different password.",
+        meaning: "Nothing was sent.",
+        remedy: "choose another name with --as, or supply the existing account's password",
+        severity: Stays,
+    }
 
-/// tim bench found lost, duplicated, reordered or unanswered messages.
-pub static CHECK_FAILED: Cause = Cause {
-    code: "TIM-L116",
-    name: "check_failed",
-    reason: "CheckFailed",
-    what: "tim bench found lost, duplicated, reordered or unanswered messages.",
-    why: "The report gives a count for each kind of failure.",
-    meaning: "The server violated a delivery guarantee or became unreachable before the check finished.",
-    remedy: "rerun the benchmark; if it fails again, include the JSON output in a bug report",
-    severity: Severity::Stays,
-};
+    CHECK_FAILED = "TIM-L116" {
+        name: "check_failed",
+        reason: "CheckFailed",
+        what: "tim bench found lost, duplicated, reordered or unanswered messages.",
+        why: "The report gives a count for each kind of failure.",
+        meaning: "The server violated a delivery guarantee or became unreachable before the check finished.",
+        remedy: "rerun the benchmark; if it fails again, include the JSON output in a bug report",
+        severity: Stays,
+    }
 
-/// The local cluster has no supervisor.
-pub static SUPERVISOR_GONE: Cause = Cause {
-    code: "TIM-L117",
-    name: "supervisor_gone",
-    reason: "SupervisorGone",
-    what: "The local cluster has no supervisor.",
-    why: "The tim up process was killed. Nodes keep running without it.",
-    meaning: "Nodes that exit are not restarted. Nothing was changed.",
-    remedy: "run tim up, which adopts any running nodes",
-    severity: Severity::Stays,
-};
+    SUPERVISOR_GONE = "TIM-L117" {
+        name: "supervisor_gone",
+        reason: "SupervisorGone",
+        what: "The local cluster has no supervisor.",
+        why: "The tim up process was killed. Nodes keep running without it.",
+        meaning: "Nodes that exit are not restarted. Nothing was changed.",
+        remedy: "run tim up, which adopts any running nodes",
+        severity: Stays,
+    }
 
-/// The background tim up process exited.
-pub static SUPERVISOR_FAILED: Cause = Cause {
-    code: "TIM-L118",
-    name: "supervisor_failed",
-    reason: "SupervisorFailed",
-    what: "The background tim up process exited.",
-    why: "Its log shows the cause.",
-    meaning: "Nodes that it started keep running.",
-    remedy: "read the log file named in the message",
-    severity: Severity::Stays,
-};
+    SUPERVISOR_FAILED = "TIM-L118" {
+        name: "supervisor_failed",
+        reason: "SupervisorFailed",
+        what: "The background tim up process exited.",
+        why: "Its log shows the cause.",
+        meaning: "Nodes that it started keep running.",
+        remedy: "read the log file named in the message",
+        severity: Stays,
+    }
 
-/// The nodes did not become ready in time.
-pub static NOT_STARTED: Cause = Cause {
-    code: "TIM-L119",
-    name: "not_started",
-    reason: "NotStarted",
-    what: "The nodes did not become ready in time.",
-    why: "The message shows what is blocking startup.",
-    meaning: "The supervisor keeps trying to start them.",
-    remedy: "check tim logs or tim status",
-    severity: Severity::Retried,
-};
+    NOT_STARTED = "TIM-L119" {
+        name: "not_started",
+        reason: "NotStarted",
+        what: "The nodes did not become ready in time.",
+        why: "The message shows what is blocking startup.",
+        meaning: "The supervisor keeps trying to start them.",
+        remedy: "check tim logs or tim status",
+        severity: Retried,
+    }
 
-/// Two objects have the same name.
-pub static NAMES_COLLIDE: Cause = Cause {
-    code: "TIM-L121",
-    name: "names_collide",
-    reason: "NamesCollide",
-    what: "Two objects have the same name.",
-    why: "Kubernetes distinguishes them by namespace, but local clusters have no namespaces.",
-    meaning: "Nothing was changed.",
-    remedy: "give them different names, or run them in different directories",
-    severity: Severity::Stays,
-};
+    NAMES_COLLIDE = "TIM-L121" {
+        name: "names_collide",
+        reason: "NamesCollide",
+        what: "Two objects have the same name.",
+        why: "Kubernetes distinguishes them by namespace, but local clusters have no namespaces.",
+        meaning: "Nothing was changed.",
+        remedy: "give them different names, or run them in different directories",
+        severity: Stays,
+    }
 
-/// Some accounts were not imported.
-pub static LINES_REFUSED: Cause = Cause {
-    code: "TIM-L122",
-    name: "lines_refused",
-    reason: "LinesRefused",
-    what: "Some accounts were not imported.",
-    why: "The output lists each rejected line with its number and the reason.",
-    meaning: "The other lines were imported.",
-    remedy: "fix the rejected lines and rerun the import; existing accounts are not modified",
-    severity: Severity::Stays,
-};
+    LINES_REFUSED = "TIM-L122" {
+        name: "lines_refused",
+        reason: "LinesRefused",
+        what: "Some accounts were not imported.",
+        why: "The output lists each rejected line with its number and the reason.",
+        meaning: "The other lines were imported.",
+        remedy: "fix the rejected lines and rerun the import; existing accounts are not modified",
+        severity: Stays,
+    }
 
-/// The account import stopped early.
-pub static IMPORT_STOPPED: Cause = Cause {
-    code: "TIM-L123",
-    name: "import_stopped",
-    reason: "ImportStopped",
-    what: "The account import stopped early.",
-    why: "A request to the server failed, or the input could not be read.",
-    meaning: "Lines before the reported one were imported.",
-    remedy: "fix the cause and rerun the whole import; existing accounts are not modified",
-    severity: Severity::Stays,
-};
+    IMPORT_STOPPED = "TIM-L123" {
+        name: "import_stopped",
+        reason: "ImportStopped",
+        what: "The account import stopped early.",
+        why: "A request to the server failed, or the input could not be read.",
+        meaning: "Lines before the reported one were imported.",
+        remedy: "fix the cause and rerun the whole import; existing accounts are not modified",
+        severity: Stays,
+    }
 
-/// A command would move data that the layout would move back.
-pub static LAYOUT_IS_DECLARATIVE: Cause = Cause {
-    code: "TIM-L124",
-    name: "layout_is_declarative",
-    reason: "LayoutIsDeclarative",
-    what: "The partition map follows the layout in the manifest.",
-    why: "With partitioning.mode: Declarative, a manual split, move or merge would be undone.",
-    meaning: "Nothing was changed.",
-    remedy: "edit spec.partitioning.layout, or set spec.partitioning.mode to Manual",
-    severity: Severity::Stays,
-};
+    LAYOUT_IS_DECLARATIVE = "TIM-L124" {
+        name: "layout_is_declarative",
+        reason: "LayoutIsDeclarative",
+        what: "The partition map follows the layout in the manifest.",
+        why: "With partitioning.mode: Declarative, a manual split, move or merge would be undone.",
+        meaning: "Nothing was changed.",
+        remedy: "edit spec.partitioning.layout, or set spec.partitioning.mode to Manual",
+        severity: Stays,
+    }
 
-/// tim database remove was refused.
-pub static DATABASE_NOT_REMOVABLE: Cause = Cause {
-    code: "TIM-L125",
-    name: "database_not_removable",
-    reason: "DatabaseNotRemovable",
-    what: "The database cannot be removed.",
-    why: "It holds a partition, takes part in a repartition, or is declared in the manifest.",
-    meaning: "Nothing was changed.",
-    remedy: "move or merge its partitions first; remove a declared database from the manifest",
-    severity: Severity::Stays,
-};
+    DATABASE_NOT_REMOVABLE = "TIM-L125" {
+        name: "database_not_removable",
+        reason: "DatabaseNotRemovable",
+        what: "The database cannot be removed.",
+        why: "It holds a partition, takes part in a repartition, or is declared in the manifest.",
+        meaning: "Nothing was changed.",
+        remedy: "move or merge its partitions first; remove a declared database from the manifest",
+        severity: Stays,
+    }
 
-/// End-to-end encryption could not be set up or used.
-pub static ENCRYPTION_FAILED: Cause = Cause {
-    code: "TIM-L126",
-    name: "encryption_failed",
-    reason: "EncryptionFailed",
-    what: "End-to-end encryption is not available on this device.",
-    why: "The recovery key is missing or wrong, the key file is unusable, or the server refused a request for keys.",
-    meaning: "No message was sent.",
-    remedy: "pass the account's recovery key with --recovery-file, or fix the reported cause",
-    severity: Severity::Stays,
-};
+    ENCRYPTION_FAILED = "TIM-L126" {
+        name: "encryption_failed",
+        reason: "EncryptionFailed",
+        what: "End-to-end encryption is not available on this device.",
+        why: "The recovery key is missing or wrong, the key file is unusable, or the server refused a request for keys.",
+        meaning: "No message was sent.",
+        remedy: "pass the account's recovery key with --recovery-file, or fix the reported cause",
+        severity: Stays,
+    }
 
-/// tim export or tim import did not finish.
-pub static EXPORT_FAILED: Cause = Cause {
-    code: "TIM-L127",
-    name: "export_failed",
-    reason: "ExportFailed",
-    what: "The export or import did not finish.",
-    why: "A request to the server failed, or a file could not be written.",
-    meaning: "An export leaves no file. An import may have restored part of the data.",
-    remedy: "fix the cause and run the command again; an import is safe to repeat",
-    severity: Severity::Stays,
-};
+    EXPORT_FAILED = "TIM-L127" {
+        name: "export_failed",
+        reason: "ExportFailed",
+        what: "The export or import did not finish.",
+        why: "A request to the server failed, or a file could not be written.",
+        meaning: "An export leaves no file. An import may have restored part of the data.",
+        remedy: "fix the cause and run the command again; an import is safe to repeat",
+        severity: Stays,
+    }
 
-/// The input of tim import is not a complete export.
-pub static EXPORT_INVALID: Cause = Cause {
-    code: "TIM-L128",
-    name: "export_invalid",
-    reason: "ExportInvalid",
-    what: "The file is not a complete export.",
-    why: "It is unreadable, truncated or edited, or a newer version wrote it.",
-    meaning: "Nothing was imported.",
-    remedy: "copy the file again, or create a new one with tim export",
-    severity: Severity::Stays,
-};
+    EXPORT_INVALID = "TIM-L128" {
+        name: "export_invalid",
+        reason: "ExportInvalid",
+        what: "The file is not a complete export.",
+        why: "It is unreadable, truncated or edited, or a newer version wrote it.",
+        meaning: "Nothing was imported.",
+        remedy: "copy the file again, or create a new one with tim export",
+        severity: Stays,
+    }
 
-/// An address could not be hosted, found or used.
-pub static NETWORK_FAILED: Cause = Cause {
-    code: "TIM-L129",
-    name: "network_failed",
-    reason: "NetworkFailed",
-    what: "The request for an address did not succeed.",
-    why: "The cluster is not in a network, the address is unknown or belongs to another key, or its hosts cannot change as requested.",
-    meaning: "No message was sent. A join or leave that the cluster has already accepted continues.",
-    remedy: "fix the reported cause and run the command again; tim network find shows the current hosts",
-    severity: Severity::Stays,
-};
+    NETWORK_FAILED = "TIM-L129" {
+        name: "network_failed",
+        reason: "NetworkFailed",
+        what: "The request for an address did not succeed.",
+        why: "The cluster is not in a network, the address is unknown or belongs to another key, or its hosts cannot change as requested.",
+        meaning: "No message was sent. A join or leave that the cluster has already accepted continues.",
+        remedy: "fix the reported cause and run the command again; tim network find shows the current hosts",
+        severity: Stays,
+    }
 
-/// tim could not query nodes whose pods are ready.
-pub static NODES_NOT_QUERIED: Cause = Cause {
-    code: "TIM-L130",
-    name: "nodes_not_queried",
-    reason: "NodesNotQueried",
-    what: "tim could not query nodes whose pods are ready.",
-    why: "The API server is slow, cannot reach the pods, or denies get on pods/proxy.",
-    meaning: "This says nothing about the nodes. The TimCluster's conditions show what the operator sees.",
-    remedy: "run the command again, or read the conditions with kubectl describe timcluster",
-    severity: Severity::Retried,
-};
+    NODES_NOT_QUERIED = "TIM-L130" {
+        name: "nodes_not_queried",
+        reason: "NodesNotQueried",
+        what: "tim could not query nodes whose pods are ready.",
+        why: "The API server is slow, cannot reach the pods, or denies get on pods/proxy.",
+        meaning: "This says nothing about the nodes. The TimCluster's conditions show what the operator sees.",
+        remedy: "run the command again, or read the conditions with kubectl describe timcluster",
+        severity: Retried,
+    }
 
-/// The tim-node process of a backup or restore ended without a result.
-pub static BACKUP_PROCESS_FAILED: Cause = Cause {
-    code: "TIM-L140",
-    name: "backup_process_failed",
-    reason: "BackupProcessFailed",
-    what: "The tim-node process of a backup or restore ended without a result.",
-    why: "It was killed, or is older than tim.",
-    meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
-    remedy: "install tim and tim-node from the same release, then run the command again",
-    severity: Severity::Stays,
-};
+    BACKUP_PROCESS_FAILED = "TIM-L140" {
+        name: "backup_process_failed",
+        reason: "BackupProcessFailed",
+        what: "The tim-node process of a backup or restore ended without a result.",
+        why: "It was killed, or is older than tim.",
+        meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
+        remedy: "install tim and tim-node from the same release, then run the command again",
+        severity: Stays,
+    }
 
-/// The local cluster already has another key.
-pub static KEY_FILE_DIFFERS: Cause = Cause {
-    code: "TIM-L141",
-    name: "key_file_differs",
-    reason: "KeyFileDiffers",
-    what: "The local cluster already has another key.",
-    why: "tim restore never replaces a key, because existing data may need it.",
-    meaning: "Nothing was changed.",
-    remedy: "restore into another directory with --dir, or move .tim away first",
-    severity: Severity::Stays,
-};
+    KEY_FILE_DIFFERS = "TIM-L141" {
+        name: "key_file_differs",
+        reason: "KeyFileDiffers",
+        what: "The local cluster already has another key.",
+        why: "tim restore never replaces a key, because existing data may need it.",
+        meaning: "Nothing was changed.",
+        remedy: "restore into another directory with --dir, or move .tim away first",
+        severity: Stays,
+    }
 
-/// A private contact could not be added or used.
-pub static PRIVATE_CONTACT_FAILED: Cause = Cause {
-    code: "TIM-L142",
-    name: "private_contact_failed",
-    reason: "PrivateContactFailed",
-    what: "A private contact could not be added or used.",
-    why: "The invitation is used, expired or damaged, the contact is unknown, or a cluster refused the mailbox request.",
-    meaning: "Your other contacts are unchanged.",
-    remedy: "ask the contact for a new invitation, or fix the reported cause",
-    severity: Severity::Stays,
-};
+    PRIVATE_CONTACT_FAILED = "TIM-L142" {
+        name: "private_contact_failed",
+        reason: "PrivateContactFailed",
+        what: "A private contact could not be added or used.",
+        why: "The invitation is used, expired or damaged, the contact is unknown, or a cluster refused the mailbox request.",
+        meaning: "Your other contacts are unchanged.",
+        remedy: "ask the contact for a new invitation, or fix the reported cause",
+        severity: Stays,
+    }
 
-/// The federation key was not rotated.
-pub static CLUSTER_KEY_NOT_ROTATED: Cause = Cause {
-    code: "TIM-L143",
-    name: "cluster_key_not_rotated",
-    reason: "ClusterKeyNotRotated",
-    what: "The federation key was not rotated.",
-    why: "The cluster is not federated, not running or below feature level 3, its key file is damaged, or the root key is not that of its first rotation.",
-    meaning: "The cluster's key is unchanged.",
-    remedy: "correct the cause, and run tim rotate federation-key again",
-    severity: Severity::Stays,
-};
-
-/// Every cause of this class, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &NOT_A_CLUSTER_DIRECTORY,
-    &PORT_TAKEN,
-    &ALREADY_RUNNING,
-    &UNKNOWN_CLUSTER,
-    &UNKNOWN_CODE,
-    &USAGE,
-    &UNEXPECTED,
-    &NODE_PROGRAM_MISSING,
-    &BUILD_FAILED,
-    &NOT_ONE_CLUSTER,
-    &WAIT_RAN_OUT,
-    &NEEDS_CONFIRMATION,
-    &NODE_DOES_NOT_START,
-    &SERVER_UNREACHABLE,
-    &ACCOUNT_REFUSED,
-    &CHECK_FAILED,
-    &SUPERVISOR_GONE,
-    &SUPERVISOR_FAILED,
-    &NOT_STARTED,
-    &NAMES_COLLIDE,
-    &LINES_REFUSED,
-    &IMPORT_STOPPED,
-    &LAYOUT_IS_DECLARATIVE,
-    &DATABASE_NOT_REMOVABLE,
-    &ENCRYPTION_FAILED,
-    &EXPORT_FAILED,
-    &EXPORT_INVALID,
-    &NETWORK_FAILED,
-    &NODES_NOT_QUERIED,
-    &BACKUP_PROCESS_FAILED,
-    &KEY_FILE_DIFFERS,
-    &PRIVATE_CONTACT_FAILED,
-    &CLUSTER_KEY_NOT_ROTATED,
-];
+    CLUSTER_KEY_NOT_ROTATED = "TIM-L143" {
+        name: "cluster_key_not_rotated",
+        reason: "ClusterKeyNotRotated",
+        what: "The federation key was not rotated.",
+        why: "The cluster is not federated, not running or below feature level 3, its key file is damaged, or the root key is not that of its first rotation.",
+        meaning: "The cluster's key is unchanged.",
+        remedy: "correct the cause, and run tim rotate federation-key again",
+        severity: Stays,
+    }
+}

@@ -1,126 +1,108 @@
 //! Class C: configuration files and manifests.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// A document or configuration file holds a field that does not exist.
-pub static UNKNOWN_FIELD: Cause = Cause {
-    code: "TIM-C101",
-    name: "unknown_field",
-    reason: "UnknownField",
-    what: "A manifest or configuration file contains an unknown field.",
-    why: "The name is misspelt, or belongs to another version.",
-    meaning: "Nothing was changed.",
-    remedy: "correct or remove the reported field",
-    severity: Severity::Stays,
-};
+causes! {
+    UNKNOWN_FIELD = "TIM-C101" {
+        name: "unknown_field",
+        reason: "UnknownField",
+        what: "A manifest or configuration file contains an unknown field.",
+        why: "The name is misspelt, or belongs to another version.",
+        meaning: "Nothing was changed.",
+        remedy: "correct or remove the reported field",
+        severity: Stays,
+    }
 
-/// A field holds a value outside its valid set.
-pub static INVALID_VALUE: Cause = Cause {
-    code: "TIM-C102",
-    name: "invalid_value",
-    reason: "InvalidValue",
-    what: "A field has an invalid value.",
-    why: "The value has the wrong type or format, or is out of range.",
-    meaning: "Nothing was changed.",
-    remedy: "set the field to a valid value",
-    severity: Severity::Stays,
-};
+    INVALID_VALUE = "TIM-C102" {
+        name: "invalid_value",
+        reason: "InvalidValue",
+        what: "A field has an invalid value.",
+        why: "The value has the wrong type or format, or is out of range.",
+        meaning: "Nothing was changed.",
+        remedy: "set the field to a valid value",
+        severity: Stays,
+    }
 
-/// A configuration file cannot be read.
-pub static UNREADABLE_FILE: Cause = Cause {
-    code: "TIM-C103",
-    name: "unreadable_file",
-    reason: "UnreadableFile",
-    what: "A configuration file cannot be read.",
-    why: "The file is missing, lacks read permission, is neither UTF-8 nor UTF-16, or is not valid YAML or TOML.",
-    meaning: "The file is not applied: startup fails, or the admin credentials in it are rejected.",
-    remedy: "check the file's path, permissions and syntax",
-    severity: Severity::Stays,
-};
+    UNREADABLE_FILE = "TIM-C103" {
+        name: "unreadable_file",
+        reason: "UnreadableFile",
+        what: "A configuration file cannot be read.",
+        why: "The file is missing, lacks read permission, is neither UTF-8 nor UTF-16, or is not valid YAML or TOML.",
+        meaning: "The file is not applied: startup fails, or the admin credentials in it are rejected.",
+        remedy: "check the file's path, permissions and syntax",
+        severity: Stays,
+    }
 
-/// A field that may not change was changed.
-pub static IMMUTABLE_FIELD: Cause = Cause {
-    code: "TIM-C104",
-    name: "immutable_field",
-    reason: "ImmutableField",
-    what: "An immutable field was changed.",
-    why: "Stored data or other objects depend on the original value.",
-    meaning: "Nothing was changed.",
-    remedy: "restore the field's original value",
-    severity: Severity::Stays,
-};
+    IMMUTABLE_FIELD = "TIM-C104" {
+        name: "immutable_field",
+        reason: "ImmutableField",
+        what: "An immutable field was changed.",
+        why: "Stored data or other objects depend on the original value.",
+        meaning: "Nothing was changed.",
+        remedy: "restore the field's original value",
+        severity: Stays,
+    }
 
-/// A required field is missing.
-pub static MISSING_FIELD: Cause = Cause {
-    code: "TIM-C105",
-    name: "missing_field",
-    reason: "MissingField",
-    what: "A required field is missing.",
-    why: "The field is not set and has no default.",
-    meaning: "Nothing was changed.",
-    remedy: "add the missing field",
-    severity: Severity::Stays,
-};
+    MISSING_FIELD = "TIM-C105" {
+        name: "missing_field",
+        reason: "MissingField",
+        what: "A required field is missing.",
+        why: "The field is not set and has no default.",
+        meaning: "Nothing was changed.",
+        remedy: "add the missing field",
+        severity: Stays,
+    }
 
-/// A name that other names derive from is too long or malformed.
-pub static INVALID_NAME: Cause = Cause {
-    code: "TIM-C106",
-    name: "invalid_name",
-    reason: "InvalidName",
-    what: "A resource name is too long or malformed.",
-    why: "Pod, Service and Secret names derive from it and are limited to 63 characters.",
-    meaning: "Nothing was changed.",
-    remedy: "use at most 40 lower-case letters, digits and '-', beginning with a letter",
-    severity: Severity::Stays,
-};
+    INVALID_NAME = "TIM-C106" {
+        name: "invalid_name",
+        reason: "InvalidName",
+        what: "A resource name is too long or malformed.",
+        why: "Pod, Service and Secret names derive from it and are limited to 63 characters.",
+        meaning: "Nothing was changed.",
+        remedy: "use at most 40 lower-case letters, digits and '-', beginning with a letter",
+        severity: Stays,
+    }
 
-/// A cluster without declared databases has more than one replica.
-pub static SQLITE_ONE_REPLICA: Cause = Cause {
-    code: "TIM-C107",
-    name: "sqlite_one_replica",
-    reason: "SqliteOneReplica",
-    what: "A cluster without declared databases has more than one replica.",
-    why: "By default, data is stored in a SQLite file on the node's volume, which other nodes cannot access.",
-    meaning: "Nothing was changed.",
-    remedy: "set replicas to 1, or declare databases with a PostgreSQL or MySQL DSN",
-    severity: Severity::Stays,
-};
+    SQLITE_ONE_REPLICA = "TIM-C107" {
+        name: "sqlite_one_replica",
+        reason: "SqliteOneReplica",
+        what: "A cluster without declared databases has more than one replica.",
+        why: "By default, data is stored in a SQLite file on the node's volume, which other nodes cannot access.",
+        meaning: "Nothing was changed.",
+        remedy: "set replicas to 1, or declare databases with a PostgreSQL or MySQL DSN",
+        severity: Stays,
+    }
 
-/// The ranges of a partition layout do not add up.
-pub static INVALID_LAYOUT: Cause = Cause {
-    code: "TIM-C108",
-    name: "invalid_layout",
-    reason: "InvalidLayout",
-    what: "The partition layout is invalid.",
-    why: "No range begins at slot 0, two begin at the same slot, or one names a database that is not declared.",
-    meaning: "Nothing was changed.",
-    remedy: "start exactly one range at slot 0 and use only databases from spec.databases",
-    severity: Severity::Stays,
-};
+    INVALID_LAYOUT = "TIM-C108" {
+        name: "invalid_layout",
+        reason: "InvalidLayout",
+        what: "The partition layout is invalid.",
+        why: "No range begins at slot 0, two begin at the same slot, or one names a database that is not declared.",
+        meaning: "Nothing was changed.",
+        remedy: "start exactly one range at slot 0 and use only databases from spec.databases",
+        severity: Stays,
+    }
 
-/// A node would be killed while it still drains.
-pub static GRACE_TOO_SHORT: Cause = Cause {
-    code: "TIM-C109",
-    name: "grace_too_short",
-    reason: "GraceTooShort",
-    what: "The termination grace period is too short for a drain.",
-    why: "pod.terminationGracePeriodSeconds must exceed drain.timeoutSeconds by at least 30 s.",
-    meaning: "Nothing was changed.",
-    remedy: "raise pod.terminationGracePeriodSeconds, or lower drain.timeoutSeconds",
-    severity: Severity::Stays,
-};
+    GRACE_TOO_SHORT = "TIM-C109" {
+        name: "grace_too_short",
+        reason: "GraceTooShort",
+        what: "The termination grace period is too short for a drain.",
+        why: "pod.terminationGracePeriodSeconds must exceed drain.timeoutSeconds by at least 30 s.",
+        meaning: "Nothing was changed.",
+        remedy: "raise pod.terminationGracePeriodSeconds, or lower drain.timeoutSeconds",
+        severity: Stays,
+    }
 
-/// A telemetry setting or variable cannot be used as written.
-pub static TELEMETRY_SETTING: Cause = Cause {
-    code: "TIM-C110",
-    name: "telemetry_setting",
-    reason: "TelemetrySetting",
-    what: "A telemetry setting cannot be used as written.",
-    why: "The log filter, the OTLP endpoint or an OpenTelemetry environment variable has an invalid or unsupported value.",
-    meaning: "The process runs without that setting. If it is an endpoint, the signal is not exported.",
-    remedy: "correct the reported setting and restart",
-    severity: Severity::Stays,
-};
+    TELEMETRY_SETTING = "TIM-C110" {
+        name: "telemetry_setting",
+        reason: "TelemetrySetting",
+        what: "A telemetry setting cannot be used as written.",
+        why: "The log filter, the OTLP endpoint or an OpenTelemetry environment variable has an invalid or unsupported value.",
+        meaning: "The process runs without that setting. If it is an endpoint, the signal is not exported.",
+        remedy: "correct the reported setting and restart",
+        severity: Stays,
+    }
+}
 
 /// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web pages and
 /// looks like a valid one. Parsers often notice it only on the following line.
@@ -137,17 +119,3 @@ pub fn lookalike_remedy(text: &str, line: usize) -> Option<String> {
         Some(format!("retype line {number}, which contains a {name}"))
     })
 }
-
-/// Every cause of this class, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &UNKNOWN_FIELD,
-    &INVALID_VALUE,
-    &UNREADABLE_FILE,
-    &IMMUTABLE_FIELD,
-    &MISSING_FIELD,
-    &INVALID_NAME,
-    &SQLITE_ONE_REPLICA,
-    &INVALID_LAYOUT,
-    &GRACE_TOO_SHORT,
-    &TELEMETRY_SETTING,
-];

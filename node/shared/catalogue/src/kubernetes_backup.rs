@@ -1,124 +1,95 @@
 //! Class K, from 140: backups and restores by the operator.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// A TimBackup has no cluster or no destination.
-pub static NO_BACKUP_DESTINATION: Cause = Cause {
-    code: "TIM-K140",
-    name: "no_backup_destination",
-    reason: "NoBackupDestination",
-    what: "A TimBackup has no destination.",
-    why: "Its TimCluster does not exist in the namespace, or has no spec.backup.",
-    meaning: "Nothing is written to or deleted from the bucket. A new TimBackup fails after 10 minutes.",
-    remedy: "check spec.clusterRef, and set spec.backup.s3 in the TimCluster",
-    severity: Severity::Stays,
-};
+causes! {
+    NO_BACKUP_DESTINATION = "TIM-K140" {
+        name: "no_backup_destination",
+        reason: "NoBackupDestination",
+        what: "A TimBackup has no destination.",
+        why: "Its TimCluster does not exist in the namespace, or has no spec.backup.",
+        meaning: "Nothing is written to or deleted from the bucket. A new TimBackup fails after 10 minutes.",
+        remedy: "check spec.clusterRef, and set spec.backup.s3 in the TimCluster",
+        severity: Stays,
+    }
 
-/// No node can work on a backup.
-pub static NO_BACKUP_NODE: Cause = Cause {
-    code: "TIM-K141",
-    name: "no_backup_node",
-    reason: "NoBackupNode",
-    what: "No node can work on a TimBackup.",
-    why: "The cluster is stopped, no node is ready, the operator cannot reach the node, or the node's version has no backups.",
-    meaning: "The operator retries. An unfinished TimBackup fails after 10 minutes.",
-    remedy: "check the cluster with kubectl tim status, and that its image supports backups",
-    severity: Severity::Retried,
-};
+    NO_BACKUP_NODE = "TIM-K141" {
+        name: "no_backup_node",
+        reason: "NoBackupNode",
+        what: "No node can work on a TimBackup.",
+        why: "The cluster is stopped, no node is ready, the operator cannot reach the node, or the node's version has no backups.",
+        meaning: "The operator retries. An unfinished TimBackup fails after 10 minutes.",
+        remedy: "check the cluster with kubectl tim status, and that its image supports backups",
+        severity: Retried,
+    }
 
-/// The node that was writing a backup has stopped.
-pub static BACKUP_NODE_LOST: Cause = Cause {
-    code: "TIM-K142",
-    name: "backup_node_lost",
-    reason: "BackupNodeLost",
-    what: "The node that was writing a backup restarted or became unready.",
-    why: "It crashed, ran out of memory, or was replaced by a rolling update.",
-    meaning: "The backup starts again from the beginning. The TimBackup fails after the third attempt.",
-    remedy: "check the pod's restarts and memory limit; if the TimBackup has failed, create another",
-    severity: Severity::Retried,
-};
+    BACKUP_NODE_LOST = "TIM-K142" {
+        name: "backup_node_lost",
+        reason: "BackupNodeLost",
+        what: "The node that was writing a backup restarted or became unready.",
+        why: "It crashed, ran out of memory, or was replaced by a rolling update.",
+        meaning: "The backup starts again from the beginning. The TimBackup fails after the third attempt.",
+        remedy: "check the pod's restarts and memory limit; if the TimBackup has failed, create another",
+        severity: Retried,
+    }
 
-/// A TimBackup did not finish in time.
-pub static BACKUP_DEADLINE: Cause = Cause {
-    code: "TIM-K143",
-    name: "backup_deadline",
-    reason: "BackupDeadlineExceeded",
-    what: "A TimBackup did not finish in time.",
-    why: "The databases or the bucket are too slow for the amount of data, or it was queued behind another backup.",
-    meaning: "The backup was stopped. Earlier backups are unaffected.",
-    remedy: "raise spec.backup.timeoutSeconds in the TimCluster, and create another TimBackup",
-    severity: Severity::Stays,
-};
+    BACKUP_DEADLINE = "TIM-K143" {
+        name: "backup_deadline",
+        reason: "BackupDeadlineExceeded",
+        what: "A TimBackup did not finish in time.",
+        why: "The databases or the bucket are too slow for the amount of data, or it was queued behind another backup.",
+        meaning: "The backup was stopped. Earlier backups are unaffected.",
+        remedy: "raise spec.backup.timeoutSeconds in the TimCluster, and create another TimBackup",
+        severity: Stays,
+    }
 
-/// The newest finished TimBackup has failed.
-pub static LAST_BACKUP_FAILED: Cause = Cause {
-    code: "TIM-K144",
-    name: "last_backup_failed",
-    reason: "LastBackupFailed",
-    what: "The cluster's latest backup failed.",
-    why: "The status of the TimBackup has the cause.",
-    meaning: "Chat is unaffected. A restore would lose everything since the last completed backup.",
-    remedy: "fix the cause shown by kubectl get timbackups --output wide, then run kubectl tim backup",
-    severity: Severity::Stays,
-};
+    LAST_BACKUP_FAILED = "TIM-K144" {
+        name: "last_backup_failed",
+        reason: "LastBackupFailed",
+        what: "The cluster's latest backup failed.",
+        why: "The status of the TimBackup has the cause.",
+        meaning: "Chat is unaffected. A restore would lose everything since the last completed backup.",
+        remedy: "fix the cause shown by kubectl get timbackups --output wide, then run kubectl tim backup",
+        severity: Stays,
+    }
 
-/// A scheduled backup is overdue.
-pub static BACKUP_OVERDUE: Cause = Cause {
-    code: "TIM-K145",
-    name: "backup_overdue",
-    reason: "BackupOverdue",
-    what: "A scheduled backup has not completed within spec.backup.timeoutSeconds.",
-    why: "The cluster is paused, no node is ready, or the operator cannot create the TimBackup.",
-    meaning: "A restore would lose everything since the last completed backup.",
-    remedy: "check the cluster with kubectl tim status, and kubectl get timbackups --output wide",
-    severity: Severity::Stays,
-};
+    BACKUP_OVERDUE = "TIM-K145" {
+        name: "backup_overdue",
+        reason: "BackupOverdue",
+        what: "A scheduled backup has not completed within spec.backup.timeoutSeconds.",
+        why: "The cluster is paused, no node is ready, or the operator cannot create the TimBackup.",
+        meaning: "A restore would lose everything since the last completed backup.",
+        remedy: "check the cluster with kubectl tim status, and kubectl get timbackups --output wide",
+        severity: Stays,
+    }
 
-/// A restore waits for the backup's storage key.
-pub static RESTORE_KEY_MISSING: Cause = Cause {
-    code: "TIM-K146",
-    name: "restore_key_missing",
-    reason: "RestoreKeyMissing",
-    what: "A cluster with spec.restore lacks its storage key or federation key.",
-    why: "A backup contains neither key, and generated keys would not match it.",
-    meaning: "No node is created until the Secret exists.",
-    remedy: "create the Secret with the key of the cluster that was backed up",
-    severity: Severity::Stays,
-};
+    RESTORE_KEY_MISSING = "TIM-K146" {
+        name: "restore_key_missing",
+        reason: "RestoreKeyMissing",
+        what: "A cluster with spec.restore lacks its storage key or federation key.",
+        why: "A backup contains neither key, and generated keys would not match it.",
+        meaning: "No node is created until the Secret exists.",
+        remedy: "create the Secret with the key of the cluster that was backed up",
+        severity: Stays,
+    }
 
-/// A restore has been running for some time.
-pub static RESTORE_STILL_RUNNING: Cause = Cause {
-    code: "TIM-K147",
-    name: "restore_still_running",
-    reason: "RestoreStillRunning",
-    what: "The cluster is still being restored.",
-    why: "The backup is large, or the databases or the bucket are slow.",
-    meaning: "No node starts before the restore is complete. After an hour the cluster is reported as stalled, and the restore continues.",
-    remedy: "follow it with kubectl logs POD --container restore",
-    severity: Severity::Retried,
-};
+    RESTORE_STILL_RUNNING = "TIM-K147" {
+        name: "restore_still_running",
+        reason: "RestoreStillRunning",
+        what: "The cluster is still being restored.",
+        why: "The backup is large, or the databases or the bucket are slow.",
+        meaning: "No node starts before the restore is complete. After an hour the cluster is reported as stalled, and the restore continues.",
+        remedy: "follow it with kubectl logs POD --container restore",
+        severity: Retried,
+    }
 
-/// A restore would start on the volumes of an earlier cluster.
-pub static RESTORE_ON_OLD_VOLUME: Cause = Cause {
-    code: "TIM-K148",
-    name: "restore_on_old_volume",
-    reason: "RestoreOnOldVolume",
-    what: "A new cluster with spec.restore would reuse a node volume.",
-    why: "An earlier cluster of the same name left the volume, with its partition map or its SQLite database.",
-    meaning: "No node is created, and the volume is unchanged.",
-    remedy: "restore under another name, or delete the claim if its data is not needed; to continue with the existing data, recreate the TimCluster without spec.restore",
-    severity: Severity::Stays,
-};
-
-/// Every cause of this file, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &NO_BACKUP_DESTINATION,
-    &NO_BACKUP_NODE,
-    &BACKUP_NODE_LOST,
-    &BACKUP_DEADLINE,
-    &LAST_BACKUP_FAILED,
-    &BACKUP_OVERDUE,
-    &RESTORE_KEY_MISSING,
-    &RESTORE_STILL_RUNNING,
-    &RESTORE_ON_OLD_VOLUME,
-];
+    RESTORE_ON_OLD_VOLUME = "TIM-K148" {
+        name: "restore_on_old_volume",
+        reason: "RestoreOnOldVolume",
+        what: "A new cluster with spec.restore would reuse a node volume.",
+        why: "An earlier cluster of the same name left the volume, with its partition map or its SQLite database.",
+        meaning: "No node is created, and the volume is unchanged.",
+        remedy: "restore under another name, or delete the claim if its data is not needed; to continue with the existing data, recreate the TimCluster without spec.restore",
+        severity: Stays,
+    }
+}

@@ -1,800 +1,615 @@
 //! Class N: nodes and the trust between them.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// A listener port is already in use.
-pub static ADDRESS_IN_USE: Cause = Cause {
-    code: "TIM-N101",
-    name: "address_in_use",
-    reason: "AddressInUse",
-    what: "A listener port is already in use.",
-    why: "Another process is listening on it.",
-    meaning: "The node does not start. No data is lost.",
-    remedy: "stop the other process, or set a different port in listeners",
-    severity: Severity::Retried,
-};
+causes! {
+    ADDRESS_IN_USE = "TIM-N101" {
+        name: "address_in_use",
+        reason: "AddressInUse",
+        what: "A listener port is already in use.",
+        why: "Another process is listening on it.",
+        meaning: "The node does not start. No data is lost.",
+        remedy: "stop the other process, or set a different port in listeners",
+        severity: Retried,
+    }
 
-/// A node was rejected because its cluster secret does not match.
-pub static WRONG_CLUSTER_SECRET: Cause = Cause {
-    code: "TIM-N102",
-    name: "wrong_cluster_secret",
-    reason: "WrongClusterSecret",
-    what: "A node was rejected because its cluster secret does not match.",
-    why: "Its key ring is outdated or belongs to another cluster.",
-    meaning: "It serves no clients until this is fixed. Other nodes are unaffected.",
-    remedy: "install this cluster's key ring on the node",
-    severity: Severity::Stays,
-};
+    WRONG_CLUSTER_SECRET = "TIM-N102" {
+        name: "wrong_cluster_secret",
+        reason: "WrongClusterSecret",
+        what: "A node was rejected because its cluster secret does not match.",
+        why: "Its key ring is outdated or belongs to another cluster.",
+        meaning: "It serves no clients until this is fixed. Other nodes are unaffected.",
+        remedy: "install this cluster's key ring on the node",
+        severity: Stays,
+    }
 
-/// A process from another cluster tried to connect.
-pub static WRONG_CLUSTER: Cause = Cause {
-    code: "TIM-N103",
-    name: "wrong_cluster",
-    reason: "WrongCluster",
-    what: "A process from another cluster tried to connect.",
-    why: "Its certificate or clusterId identifies a different cluster.",
-    meaning: "It cannot read or change any data.",
-    remedy: "check the addresses and clusterId of both clusters",
-    severity: Severity::Stays,
-};
+    WRONG_CLUSTER = "TIM-N103" {
+        name: "wrong_cluster",
+        reason: "WrongCluster",
+        what: "A process from another cluster tried to connect.",
+        why: "Its certificate or clusterId identifies a different cluster.",
+        meaning: "It cannot read or change any data.",
+        remedy: "check the addresses and clusterId of both clusters",
+        severity: Stays,
+    }
 
-/// A node is not responding.
-pub static NODE_UNREACHABLE: Cause = Cause {
-    code: "TIM-N104",
-    name: "node_unreachable",
-    reason: "NodeUnreachable",
-    what: "A node is not responding.",
-    why: "It is stopped, overloaded or unreachable.",
-    meaning: "Its clients reconnect to the remaining nodes, which continue to serve.",
-    remedy: "check the log of the affected node",
-    severity: Severity::Retried,
-};
+    NODE_UNREACHABLE = "TIM-N104" {
+        name: "node_unreachable",
+        reason: "NodeUnreachable",
+        what: "A node is not responding.",
+        why: "It is stopped, overloaded or unreachable.",
+        meaning: "Its clients reconnect to the remaining nodes, which continue to serve.",
+        remedy: "check the log of the affected node",
+        severity: Retried,
+    }
 
-/// Two nodes have no protocol version in common.
-pub static UNSUPPORTED_VERSION: Cause = Cause {
-    code: "TIM-N105",
-    name: "unsupported_peer_version",
-    reason: "UnsupportedPeerVersion",
-    what: "Two nodes have no protocol version in common.",
-    why: "One of them is too old for the cluster's feature level.",
-    meaning: "The older node cannot join the cluster. The other nodes keep working.",
-    remedy: "upgrade the older node to the version that the rest of the cluster runs",
-    severity: Severity::Stays,
-};
+    UNSUPPORTED_VERSION = "TIM-N105" {
+        name: "unsupported_peer_version",
+        reason: "UnsupportedPeerVersion",
+        what: "Two nodes have no protocol version in common.",
+        why: "One of them is too old for the cluster's feature level.",
+        meaning: "The older node cannot join the cluster. The other nodes keep working.",
+        remedy: "upgrade the older node to the version that the rest of the cluster runs",
+        severity: Stays,
+    }
 
-/// A peer certificate has expired.
-pub static CERTIFICATE_EXPIRED: Cause = Cause {
-    code: "TIM-N108",
-    name: "certificate_expired",
-    reason: "CertificateExpired",
-    what: "A peer certificate has expired.",
-    why: "Renewal failed, or the system clock is wrong.",
-    meaning: "Existing peer connections stay open; new ones fail.",
-    remedy: "check certificate renewal and the system clock",
-    severity: Severity::Stays,
-};
+    CERTIFICATE_EXPIRED = "TIM-N108" {
+        name: "certificate_expired",
+        reason: "CertificateExpired",
+        what: "A peer certificate has expired.",
+        why: "Renewal failed, or the system clock is wrong.",
+        meaning: "Existing peer connections stay open; new ones fail.",
+        remedy: "check certificate renewal and the system clock",
+        severity: Stays,
+    }
 
-/// A peer certificate or key cannot be loaded.
-pub static CERTIFICATE_UNREADABLE: Cause = Cause {
-    code: "TIM-N109",
-    name: "certificate_unreadable",
-    reason: "CertificateUnreadable",
-    what: "A peer certificate or key cannot be loaded.",
-    why: "The file is missing or corrupt, or the key does not match the certificate.",
-    meaning: "The node keeps using the last valid pair. Without one, it does not start.",
-    remedy: "restore the Secret that holds the node certificates",
-    severity: Severity::Retried,
-};
+    CERTIFICATE_UNREADABLE = "TIM-N109" {
+        name: "certificate_unreadable",
+        reason: "CertificateUnreadable",
+        what: "A peer certificate or key cannot be loaded.",
+        why: "The file is missing or corrupt, or the key does not match the certificate.",
+        meaning: "The node keeps using the last valid pair. Without one, it does not start.",
+        remedy: "restore the Secret that holds the node certificates",
+        severity: Retried,
+    }
 
-/// A node's system clock jumped.
-pub static CLOCK_JUMP: Cause = Cause {
-    code: "TIM-N110",
-    name: "clock_jump",
-    reason: "ClockJump",
-    what: "A node's system clock jumped.",
-    why: "The clock was adjusted, or the machine was suspended.",
-    meaning: "Timestamps within a conversation never decrease. Replicated conversations ignore a jump of more than a minute until a peer confirms it. No data is lost.",
-    remedy: "synchronise the clocks with NTP",
-    severity: Severity::Retried,
-};
+    CLOCK_JUMP = "TIM-N110" {
+        name: "clock_jump",
+        reason: "ClockJump",
+        what: "A node's system clock jumped.",
+        why: "The clock was adjusted, or the machine was suspended.",
+        meaning: "Timestamps within a conversation never decrease. Replicated conversations ignore a jump of more than a minute until a peer confirms it. No data is lost.",
+        remedy: "synchronise the clocks with NTP",
+        severity: Retried,
+    }
 
-/// The control group (Raft) has no leader.
-pub static NO_LEADER: Cause = Cause {
-    code: "TIM-N111",
-    name: "no_control_leader",
-    reason: "NoControlLeader",
-    what: "The control group (Raft) has no leader.",
-    why: "An election has not finished, or a majority of its voters is unreachable.",
-    meaning: "Messaging continues. Partition map changes wait until a leader is elected.",
-    remedy: "run tim status, which shows whether the quorum is lost and what to do",
-    severity: Severity::Retried,
-};
+    NO_LEADER = "TIM-N111" {
+        name: "no_control_leader",
+        reason: "NoControlLeader",
+        what: "The control group (Raft) has no leader.",
+        why: "An election has not finished, or a majority of its voters is unreachable.",
+        meaning: "Messaging continues. Partition map changes wait until a leader is elected.",
+        remedy: "run tim status, which shows whether the quorum is lost and what to do",
+        severity: Retried,
+    }
 
-/// A node is draining.
-pub static DRAINING: Cause = Cause {
-    code: "TIM-N112",
-    name: "node_draining",
-    reason: "NodeDraining",
-    what: "A node is draining.",
-    why: "It received a drain or shutdown request.",
-    meaning: "Its clients are moving to other nodes.",
-    remedy: "wait for the drain to finish",
-    severity: Severity::Retried,
-};
+    DRAINING = "TIM-N112" {
+        name: "node_draining",
+        reason: "NodeDraining",
+        what: "A node is draining.",
+        why: "It received a drain or shutdown request.",
+        meaning: "Its clients are moving to other nodes.",
+        remedy: "wait for the drain to finish",
+        severity: Retried,
+    }
 
-/// A node has reached a capacity limit.
-pub static OVERLOADED: Cause = Cause {
-    code: "TIM-N113",
-    name: "node_overloaded",
-    reason: "NodeOverloaded",
-    what: "A node has reached a capacity limit.",
-    why: "A queue is full, or the connection limit has been reached.",
-    meaning: "New requests are rejected with an error. Accepted requests are not lost.",
-    remedy: "add replicas, or raise the limit named in the message",
-    severity: Severity::Retried,
-};
+    OVERLOADED = "TIM-N113" {
+        name: "node_overloaded",
+        reason: "NodeOverloaded",
+        what: "A node has reached a capacity limit.",
+        why: "A queue is full, or the connection limit has been reached.",
+        meaning: "New requests are rejected with an error. Accepted requests are not lost.",
+        remedy: "add replicas, or raise the limit named in the message",
+        severity: Retried,
+    }
 
-/// The cluster key ring cannot be loaded.
-pub static KEY_RING_UNREADABLE: Cause = Cause {
-    code: "TIM-N114",
-    name: "key_ring_unreadable",
-    reason: "KeyRingUnreadable",
-    what: "The cluster key ring cannot be loaded.",
-    why: "The file is missing or corrupt, or its primary does not match any key.",
-    meaning: "The node keeps using the last valid key ring. Without one, it does not start.",
-    remedy: "restore the Secret that holds the cluster key ring",
-    severity: Severity::Retried,
-};
+    KEY_RING_UNREADABLE = "TIM-N114" {
+        name: "key_ring_unreadable",
+        reason: "KeyRingUnreadable",
+        what: "The cluster key ring cannot be loaded.",
+        why: "The file is missing or corrupt, or its primary does not match any key.",
+        meaning: "The node keeps using the last valid key ring. Without one, it does not start.",
+        remedy: "restore the Secret that holds the cluster key ring",
+        severity: Retried,
+    }
 
-/// A node stalled or was unreachable long enough to be marked as failed.
-pub static DECLARED_DEAD: Cause = Cause {
-    code: "TIM-N115",
-    name: "declared_dead",
-    reason: "DeclaredDead",
-    what: "A node stalled or was unreachable long enough to be marked as failed.",
-    why: "The process or machine was suspended or starved of CPU, or the network failed.",
-    meaning: "The node released its state and rejoined the cluster. Its clients reconnect, and no data is lost.",
-    remedy: "check that the node has enough CPU and can reach its peers",
-    severity: Severity::Retried,
-};
+    DECLARED_DEAD = "TIM-N115" {
+        name: "declared_dead",
+        reason: "DeclaredDead",
+        what: "A node stalled or was unreachable long enough to be marked as failed.",
+        why: "The process or machine was suspended or starved of CPU, or the network failed.",
+        meaning: "The node released its state and rejoined the cluster. Its clients reconnect, and no data is lost.",
+        remedy: "check that the node has enough CPU and can reach its peers",
+        severity: Retried,
+    }
 
-/// A node cannot read or write its control group (Raft) log.
-pub static CONTROL_LOG: Cause = Cause {
-    code: "TIM-N116",
-    name: "control_log_unusable",
-    reason: "ControlLogUnusable",
-    what: "A node cannot read or write its control group (Raft) log.",
-    why: "The disk is full or failing, the file is corrupt, or another process has it open.",
-    meaning: "Messaging continues. The node takes no part in partition map changes until it is restarted.",
-    remedy: "free space on the node's volume and restart the node",
-    severity: Severity::Stays,
-};
+    CONTROL_LOG = "TIM-N116" {
+        name: "control_log_unusable",
+        reason: "ControlLogUnusable",
+        what: "A node cannot read or write its control group (Raft) log.",
+        why: "The disk is full or failing, the file is corrupt, or another process has it open.",
+        meaning: "Messaging continues. The node takes no part in partition map changes until it is restarted.",
+        remedy: "free space on the node's volume and restart the node",
+        severity: Stays,
+    }
 
-/// The node cannot bind a listener address.
-pub static ADDRESS_NOT_USABLE: Cause = Cause {
-    code: "TIM-N120",
-    name: "address_not_usable",
-    reason: "AddressNotUsable",
-    what: "The node cannot bind a listener address.",
-    why: "The address is not local to this machine, or the port requires higher privileges.",
-    meaning: "The node does not start until this is fixed. No data is lost.",
-    remedy: "correct the address in listeners",
-    severity: Severity::Stays,
-};
+    ADDRESS_NOT_USABLE = "TIM-N120" {
+        name: "address_not_usable",
+        reason: "AddressNotUsable",
+        what: "The node cannot bind a listener address.",
+        why: "The address is not local to this machine, or the port requires higher privileges.",
+        meaning: "The node does not start until this is fixed. No data is lost.",
+        remedy: "correct the address in listeners",
+        severity: Stays,
+    }
 
-/// A node is still starting.
-pub static STARTING: Cause = Cause {
-    code: "TIM-N121",
-    name: "node_starting",
-    reason: "NodeStarting",
-    what: "A node is still starting.",
-    why: "It is opening its databases, loading the partition map and discovering its peers.",
-    meaning: "It does not accept clients yet. Other nodes are unaffected.",
-    remedy: "wait for startup to finish; if it stalls, check the node's other errors",
-    severity: Severity::Retried,
-};
+    STARTING = "TIM-N121" {
+        name: "node_starting",
+        reason: "NodeStarting",
+        what: "A node is still starting.",
+        why: "It is opening its databases, loading the partition map and discovering its peers.",
+        meaning: "It does not accept clients yet. Other nodes are unaffected.",
+        remedy: "wait for startup to finish; if it stalls, check the node's other errors",
+        severity: Retried,
+    }
 
-/// Webhook delivery failed.
-pub static WEBHOOK_FAILS: Cause = Cause {
-    code: "TIM-N122",
-    name: "webhook_fails",
-    reason: "WebhookFails",
-    what: "Webhook delivery failed.",
-    why: "The endpoint timed out or returned an error, or the signing secret is unreadable.",
-    meaning: "Events are queued in the databases, where they use space, and are retried. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
-    remedy: "check the endpoint's log, webhooks.url and webhooks.secret_file",
-    severity: Severity::Retried,
-};
+    WEBHOOK_FAILS = "TIM-N122" {
+        name: "webhook_fails",
+        reason: "WebhookFails",
+        what: "Webhook delivery failed.",
+        why: "The endpoint timed out or returned an error, or the signing secret is unreadable.",
+        meaning: "Events are queued in the databases, where they use space, and are retried. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
+        remedy: "check the endpoint's log, webhooks.url and webhooks.secret_file",
+        severity: Retried,
+    }
 
-/// Webhook delivery is falling behind.
-pub static WEBHOOK_BEHIND: Cause = Cause {
-    code: "TIM-N126",
-    name: "webhook_behind",
-    reason: "WebhookBehind",
-    what: "Webhook delivery is falling behind.",
-    why: "The endpoint responds slowly or is catching up after a long outage.",
-    meaning: "Events are queued in the databases, where they use space. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
-    remedy: "monitor tim.webhook.lag; if it grows, make the endpoint respond before it processes events, raise webhooks.batch_max, or list fewer webhooks.events",
-    severity: Severity::Retried,
-};
+    ISSUER_KEYS_UNREADABLE = "TIM-N123" {
+        name: "issuer_keys_unreadable",
+        reason: "IssuerKeysUnreadable",
+        what: "The JWT issuer's keys cannot be loaded.",
+        why: "The JWKS URL is not responding, or the file is missing or contains no key set.",
+        meaning: "Cached keys stay valid for accounts.jwt.keys_max_age_seconds. After that, JWT logins fail.",
+        remedy: "check that this node can read accounts.jwt.jwks_url, .jwks_file or .secret_file",
+        severity: Retried,
+    }
 
-/// The JWT issuer's keys cannot be loaded.
-pub static ISSUER_KEYS_UNREADABLE: Cause = Cause {
-    code: "TIM-N123",
-    name: "issuer_keys_unreadable",
-    reason: "IssuerKeysUnreadable",
-    what: "The JWT issuer's keys cannot be loaded.",
-    why: "The JWKS URL is not responding, or the file is missing or contains no key set.",
-    meaning: "Cached keys stay valid for accounts.jwt.keys_max_age_seconds. After that, JWT logins fail.",
-    remedy: "check that this node can read accounts.jwt.jwks_url, .jwks_file or .secret_file",
-    severity: Severity::Retried,
-};
+    LOGIN_CALLBACK_FAILS = "TIM-N124" {
+        name: "login_callback_fails",
+        reason: "LoginCallbackFails",
+        what: "The login callback failed.",
+        why: "The endpoint is down, timed out or returned an error.",
+        meaning: "New logins on this node fail. Existing sessions continue.",
+        remedy: "check the log of the service at accounts.callback.url",
+        severity: Retried,
+    }
 
-/// The login callback failed.
-pub static LOGIN_CALLBACK_FAILS: Cause = Cause {
-    code: "TIM-N124",
-    name: "login_callback_fails",
-    reason: "LoginCallbackFails",
-    what: "The login callback failed.",
-    why: "The endpoint is down, timed out or returned an error.",
-    meaning: "New logins on this node fail. Existing sessions continue.",
-    remedy: "check the log of the service at accounts.callback.url",
-    severity: Severity::Retried,
-};
+    USER_DATABASE_FAILS = "TIM-N125" {
+        name: "user_database_fails",
+        reason: "UserDatabaseFails",
+        what: "The external user database is unavailable or returned an unusable result.",
+        why: "It is down or slow, its DSN is wrong, or a statement in accounts.database does not match its schema.",
+        meaning: "Logins and permission checks on this node fail. Existing sessions continue.",
+        remedy: "run the statements in accounts.database manually as the DSN's user",
+        severity: Retried,
+    }
 
-/// The external user database is unavailable or returned an unusable result.
-pub static USER_DATABASE_FAILS: Cause = Cause {
-    code: "TIM-N125",
-    name: "user_database_fails",
-    reason: "UserDatabaseFails",
-    what: "The external user database is unavailable or returned an unusable result.",
-    why: "It is down or slow, its DSN is wrong, or a statement in accounts.database does not match its schema.",
-    meaning: "Logins and permission checks on this node fail. Existing sessions continue.",
-    remedy: "run the statements in accounts.database manually as the DSN's user",
-    severity: Severity::Retried,
-};
+    WEBHOOK_BEHIND = "TIM-N126" {
+        name: "webhook_behind",
+        reason: "WebhookBehind",
+        what: "Webhook delivery is falling behind.",
+        why: "The endpoint responds slowly or is catching up after a long outage.",
+        meaning: "Events are queued in the databases, where they use space. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
+        remedy: "monitor tim.webhook.lag; if it grows, make the endpoint respond before it processes events, raise webhooks.batch_max, or list fewer webhooks.events",
+        severity: Retried,
+    }
 
-/// A listener's TLS certificate cannot be loaded.
-pub static LISTENER_CERTIFICATE_UNUSABLE: Cause = Cause {
-    code: "TIM-N131",
-    name: "listener_certificate_unusable",
-    reason: "ListenerCertificateUnusable",
-    what: "A listener's TLS certificate cannot be loaded.",
-    why: "The file or Secret is missing or corrupt, or the key does not match the certificate.",
-    meaning: "The node keeps using the last valid certificate. Without one, it accepts no clients. Corrected files are reloaded automatically.",
-    remedy: "install the certificate chain and key at the location named in the message",
-    severity: Severity::Retried,
-};
+    LISTENER_CERTIFICATE_UNUSABLE = "TIM-N131" {
+        name: "listener_certificate_unusable",
+        reason: "ListenerCertificateUnusable",
+        what: "A listener's TLS certificate cannot be loaded.",
+        why: "The file or Secret is missing or corrupt, or the key does not match the certificate.",
+        meaning: "The node keeps using the last valid certificate. Without one, it accepts no clients. Corrected files are reloaded automatically.",
+        remedy: "install the certificate chain and key at the location named in the message",
+        severity: Retried,
+    }
 
-/// A listener's TLS certificate has expired.
-pub static LISTENER_CERTIFICATE_EXPIRED: Cause = Cause {
-    code: "TIM-N132",
-    name: "listener_certificate_expired",
-    reason: "ListenerCertificateExpired",
-    what: "A listener's TLS certificate has expired.",
-    why: "It was not renewed, or the system clock is wrong.",
-    meaning: "Existing connections stay open. New clients reject the certificate, and a starting node waits for a valid one.",
-    remedy: "renew the certificate and check why renewal failed; no restart is needed",
-    severity: Severity::Stays,
-};
+    LISTENER_CERTIFICATE_EXPIRED = "TIM-N132" {
+        name: "listener_certificate_expired",
+        reason: "ListenerCertificateExpired",
+        what: "A listener's TLS certificate has expired.",
+        why: "It was not renewed, or the system clock is wrong.",
+        meaning: "Existing connections stay open. New clients reject the certificate, and a starting node waits for a valid one.",
+        remedy: "renew the certificate and check why renewal failed; no restart is needed",
+        severity: Stays,
+    }
 
-/// A safety check refused to recover the control group.
-pub static RECOVERY_REFUSED: Cause = Cause {
-    code: "TIM-N133",
-    name: "recovery_refused",
-    reason: "RecoveryRefused",
-    what: "Recovery of the control group (Raft) was refused.",
-    why: "The group still has a quorum, or would have one if its unreachable voters returned.",
-    meaning: "Nothing was changed.",
-    remedy: "restore the unreachable nodes; if they are permanently lost, run tim recover CLUSTER --force",
-    severity: Severity::Stays,
-};
+    RECOVERY_REFUSED = "TIM-N133" {
+        name: "recovery_refused",
+        reason: "RecoveryRefused",
+        what: "Recovery of the control group (Raft) was refused.",
+        why: "The group still has a quorum, or would have one if its unreachable voters returned.",
+        meaning: "Nothing was changed.",
+        remedy: "restore the unreachable nodes; if they are permanently lost, run tim recover CLUSTER --force",
+        severity: Stays,
+    }
 
-/// Recovery of the control group did not finish.
-pub static RECOVERY_FAILED: Cause = Cause {
-    code: "TIM-N134",
-    name: "recovery_failed",
-    reason: "RecoveryFailed",
-    what: "Recovery of the control group (Raft) did not finish.",
-    why: "A database or the node's volume failed, or another recovery ran at the same time.",
-    meaning: "Messaging continues and the partition map is intact. Recovery is safe to repeat.",
-    remedy: "fix the cause named in the message, check tim status, then run tim recover again",
-    severity: Severity::Stays,
-};
+    RECOVERY_FAILED = "TIM-N134" {
+        name: "recovery_failed",
+        reason: "RecoveryFailed",
+        what: "Recovery of the control group (Raft) did not finish.",
+        why: "A database or the node's volume failed, or another recovery ran at the same time.",
+        meaning: "Messaging continues and the partition map is intact. Recovery is safe to repeat.",
+        remedy: "fix the cause named in the message, check tim status, then run tim recover again",
+        severity: Stays,
+    }
 
-/// The external user database cannot serve one request.
-pub static USER_RECORD_UNUSABLE: Cause = Cause {
-    code: "TIM-N135",
-    name: "user_record_unusable",
-    reason: "UserRecordUnusable",
-    what: "The external user database cannot serve one request.",
-    why: "A row holds an invalid ID or an unsupported password hash, or the statement rejects a value that a client sent.",
-    meaning: "That login or request is refused. Other users are not affected. The node logs this at most once a minute.",
-    remedy: "correct the row or the statement named in the message; no action is needed if a client sent an invalid name or ID",
-    severity: Severity::Stays,
-};
+    USER_RECORD_UNUSABLE = "TIM-N135" {
+        name: "user_record_unusable",
+        reason: "UserRecordUnusable",
+        what: "The external user database cannot serve one request.",
+        why: "A row holds an invalid ID or an unsupported password hash, or the statement rejects a value that a client sent.",
+        meaning: "That login or request is refused. Other users are not affected. The node logs this at most once a minute.",
+        remedy: "correct the row or the statement named in the message; no action is needed if a client sent an invalid name or ID",
+        severity: Stays,
+    }
 
-/// A trusted proxy sent an invalid PROXY protocol header.
-pub static INVALID_PROXY_HEADER: Cause = Cause {
-    code: "TIM-N136",
-    name: "invalid_proxy_header",
-    reason: "InvalidProxyHeader",
-    what: "A trusted proxy sent an invalid PROXY protocol header.",
-    why: "The header is malformed, incomplete or larger than 4 KiB.",
-    meaning: "The connection was closed. The node logs this at most once a minute per listener.",
-    remedy: "configure the proxy to send PROXY protocol version 1 or 2",
-    severity: Severity::Stays,
-};
+    INVALID_PROXY_HEADER = "TIM-N136" {
+        name: "invalid_proxy_header",
+        reason: "InvalidProxyHeader",
+        what: "A trusted proxy sent an invalid PROXY protocol header.",
+        why: "The header is malformed, incomplete or larger than 4 KiB.",
+        meaning: "The connection was closed. The node logs this at most once a minute per listener.",
+        remedy: "configure the proxy to send PROXY protocol version 1 or 2",
+        severity: Stays,
+    }
 
-/// Some webhook events keep failing while others are accepted.
-pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
-    code: "TIM-N137",
-    name: "webhook_events_deferred",
-    reason: "WebhookEventsDeferred",
-    what: "Some webhook events cannot be delivered.",
-    why: "The endpoint keeps failing on these events although it accepts others, or this node cannot decode them.",
-    meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
-    remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
-    severity: Severity::Retried,
-};
+    WEBHOOK_EVENTS_DEFERRED = "TIM-N137" {
+        name: "webhook_events_deferred",
+        reason: "WebhookEventsDeferred",
+        what: "Some webhook events cannot be delivered.",
+        why: "The endpoint keeps failing on these events although it accepts others, or this node cannot decode them.",
+        meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
+        remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
+        severity: Retried,
+    }
 
-/// The Redis URL for the presence store cannot be used.
-pub static REDIS_URL_INVALID: Cause = Cause {
-    code: "TIM-N138",
-    name: "redis_url_invalid",
-    reason: "RedisUrlInvalid",
-    what: "The Redis URL for the presence store cannot be used.",
-    why: "Its Secret or file is missing, the URL is malformed or has unsupported options, or the CA file is unusable.",
-    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-    remedy: "put redis://[[USER]:PASSWORD@]HOST[:PORT][/DB] or rediss://... in the Secret of spec.presence.redis.urlSecretRef (presence.redis.url_file), and percent-encode the password",
-    severity: Severity::Stays,
-};
+    REDIS_URL_INVALID = "TIM-N138" {
+        name: "redis_url_invalid",
+        reason: "RedisUrlInvalid",
+        what: "The Redis URL for the presence store cannot be used.",
+        why: "Its Secret or file is missing, the URL is malformed or has unsupported options, or the CA file is unusable.",
+        meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+        remedy: "put redis://[[USER]:PASSWORD@]HOST[:PORT][/DB] or rediss://... in the Secret of spec.presence.redis.urlSecretRef (presence.redis.url_file), and percent-encode the password",
+        severity: Stays,
+    }
 
-/// The Redis presence store is unavailable.
-pub static REDIS_UNAVAILABLE: Cause = Cause {
-    code: "TIM-N139",
-    name: "redis_unavailable",
-    reason: "RedisUnavailable",
-    what: "The Redis presence store is unavailable.",
-    why: "The server is unreachable, too slow, loading or out of memory, or the TLS handshake failed.",
-    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-    remedy: "check the server, the network path to it and, for rediss://, presence.redis.ca_file",
-    severity: Severity::Retried,
-};
+    REDIS_UNAVAILABLE = "TIM-N139" {
+        name: "redis_unavailable",
+        reason: "RedisUnavailable",
+        what: "The Redis presence store is unavailable.",
+        why: "The server is unreachable, too slow, loading or out of memory, or the TLS handshake failed.",
+        meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+        remedy: "check the server, the network path to it and, for rediss://, presence.redis.ca_file",
+        severity: Retried,
+    }
 
-/// The Redis presence store denied access.
-pub static REDIS_ACCESS_DENIED: Cause = Cause {
-    code: "TIM-N140",
-    name: "redis_access_denied",
-    reason: "RedisAccessDenied",
-    what: "The Redis presence store denied access.",
-    why: "The user or password is wrong or missing, or the user's ACL forbids a command or key.",
-    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-    remedy: "correct the credentials in the Redis URL, and allow the user ~tim:* +@read +@write +@transaction +@connection +info +time",
-    severity: Severity::Stays,
-};
+    REDIS_ACCESS_DENIED = "TIM-N140" {
+        name: "redis_access_denied",
+        reason: "RedisAccessDenied",
+        what: "The Redis presence store denied access.",
+        why: "The user or password is wrong or missing, or the user's ACL forbids a command or key.",
+        meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+        remedy: "correct the credentials in the Redis URL, and allow the user ~tim:* +@read +@write +@transaction +@connection +info +time",
+        severity: Stays,
+    }
 
-/// The Redis server cannot be used as a presence store.
-pub static REDIS_UNSUPPORTED: Cause = Cause {
-    code: "TIM-N141",
-    name: "redis_unsupported",
-    reason: "RedisUnsupported",
-    what: "The Redis server cannot be used as a presence store.",
-    why: "It is a cluster node, a Sentinel or a replica, is older than 6.2, or may evict any key.",
-    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-    remedy: "use a standalone Redis 6.2 or Valkey primary whose maxmemory-policy is noeviction or volatile-*",
-    severity: Severity::Stays,
-};
+    REDIS_UNSUPPORTED = "TIM-N141" {
+        name: "redis_unsupported",
+        reason: "RedisUnsupported",
+        what: "The Redis server cannot be used as a presence store.",
+        why: "It is a cluster node, a Sentinel or a replica, is older than 6.2, or may evict any key.",
+        meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+        remedy: "use a standalone Redis 6.2 or Valkey primary whose maxmemory-policy is noeviction or volatile-*",
+        severity: Stays,
+    }
 
-/// Another data centre is unreachable.
-pub static DATA_CENTER_UNREACHABLE: Cause = Cause {
-    code: "TIM-N150",
-    name: "data_center_unreachable",
-    reason: "DataCenterUnreachable",
-    what: "Another data centre is unreachable.",
-    why: "It is down, the network between the two is cut, or its address is wrong.",
-    meaning: "Both sides keep serving. Changes are queued and replicated when the link returns.",
-    remedy: "check the address in data_center.members and the path to its border port; if the data centre is lost for good, set retired = true",
-    severity: Severity::Retried,
-};
+    DATA_CENTER_UNREACHABLE = "TIM-N150" {
+        name: "data_center_unreachable",
+        reason: "DataCenterUnreachable",
+        what: "Another data centre is unreachable.",
+        why: "It is down, the network between the two is cut, or its address is wrong.",
+        meaning: "Both sides keep serving. Changes are queued and replicated when the link returns.",
+        remedy: "check the address in data_center.members and the path to its border port; if the data centre is lost for good, set retired = true",
+        severity: Retried,
+    }
 
-/// Another data centre has a different link key.
-pub static WRONG_LINK_KEY: Cause = Cause {
-    code: "TIM-N151",
-    name: "wrong_link_key",
-    reason: "WrongLinkKey",
-    what: "Another data centre has a different link key.",
-    why: "The two were given different Secrets, or the address leads to another service.",
-    meaning: "Nothing is replicated between the two. Changes are queued.",
-    remedy: "give all data centres the same link.key (data_center.link_key_file)",
-    severity: Severity::Stays,
-};
+    WRONG_LINK_KEY = "TIM-N151" {
+        name: "wrong_link_key",
+        reason: "WrongLinkKey",
+        what: "Another data centre has a different link key.",
+        why: "The two were given different Secrets, or the address leads to another service.",
+        meaning: "Nothing is replicated between the two. Changes are queued.",
+        remedy: "give all data centres the same link.key (data_center.link_key_file)",
+        severity: Stays,
+    }
 
-/// Another data centre has a different storage key.
-pub static DATA_CENTER_STORAGE_KEY_DIFFERS: Cause = Cause {
-    code: "TIM-N152",
-    name: "data_center_storage_key_differs",
-    reason: "DataCenterStorageKeyDiffers",
-    what: "Another data centre has a different storage key.",
-    why: "The new data centre generated its own key instead of using the shared Secret.",
-    meaning: "Nothing is replicated between the two.",
-    remedy: "recreate the new data centre with empty databases and the storage.key of the existing ones",
-    severity: Severity::Stays,
-};
+    DATA_CENTER_STORAGE_KEY_DIFFERS = "TIM-N152" {
+        name: "data_center_storage_key_differs",
+        reason: "DataCenterStorageKeyDiffers",
+        what: "Another data centre has a different storage key.",
+        why: "The new data centre generated its own key instead of using the shared Secret.",
+        meaning: "Nothing is replicated between the two.",
+        remedy: "recreate the new data centre with empty databases and the storage.key of the existing ones",
+        severity: Stays,
+    }
 
-/// Another data centre derives account IDs differently.
-pub static DATA_CENTER_ACCOUNT_RULE_DIFFERS: Cause = Cause {
-    code: "TIM-N153",
-    name: "data_center_account_rule_differs",
-    reason: "DataCenterAccountRuleDiffers",
-    what: "Another data centre derives account IDs differently.",
-    why: "The settings accounts.ids, accounts.seed, accounts.mask_seed or accounts.salt differ.",
-    meaning: "Nothing is replicated between the two.",
-    remedy: "copy these settings from the existing data centres to the new one",
-    severity: Severity::Stays,
-};
+    DATA_CENTER_ACCOUNT_RULE_DIFFERS = "TIM-N153" {
+        name: "data_center_account_rule_differs",
+        reason: "DataCenterAccountRuleDiffers",
+        what: "Another data centre derives account IDs differently.",
+        why: "The settings accounts.ids, accounts.seed, accounts.mask_seed or accounts.salt differ.",
+        meaning: "Nothing is replicated between the two.",
+        remedy: "copy these settings from the existing data centres to the new one",
+        severity: Stays,
+    }
 
-/// Another data centre belongs to a different deployment.
-pub static OTHER_DEPLOYMENT: Cause = Cause {
-    code: "TIM-N154",
-    name: "other_deployment",
-    reason: "OtherDeployment",
-    what: "Another data centre belongs to a different deployment.",
-    why: "Each of the two began as the first data centre, for example because the lowest-numbered one started empty while the others were unreachable.",
-    meaning: "Nothing is replicated between the two, and their data cannot be merged.",
-    remedy: "stop the newer data centre, empty its databases, and start it while the others are reachable",
-    severity: Severity::Stays,
-};
+    OTHER_DEPLOYMENT = "TIM-N154" {
+        name: "other_deployment",
+        reason: "OtherDeployment",
+        what: "Another data centre belongs to a different deployment.",
+        why: "Each of the two began as the first data centre, for example because the lowest-numbered one started empty while the others were unreachable.",
+        meaning: "Nothing is replicated between the two, and their data cannot be merged.",
+        remedy: "stop the newer data centre, empty its databases, and start it while the others are reachable",
+        severity: Stays,
+    }
 
-/// The configured data centres contradict the databases or another data centre.
-pub static DATA_CENTER_MEMBER_MISMATCH: Cause = Cause {
-    code: "TIM-N155",
-    name: "data_center_member_mismatch",
-    reason: "DataCenterMemberMismatch",
-    what: "The configured data centres contradict the databases or another data centre.",
-    why: "A name or number was changed or reused, a member is missing from a list, or a node of a replicating cluster has no data_center section.",
-    meaning: "A node with the wrong identity does not serve. Otherwise the recorded members stay in effect, and changes are queued.",
-    remedy: "use the same data_center.members everywhere, keep names and numbers unchanged, and give a new member a higher number than all before it",
-    severity: Severity::Stays,
-};
+    DATA_CENTER_MEMBER_MISMATCH = "TIM-N155" {
+        name: "data_center_member_mismatch",
+        reason: "DataCenterMemberMismatch",
+        what: "The configured data centres contradict the databases or another data centre.",
+        why: "A name or number was changed or reused, a member is missing from a list, or a node of a replicating cluster has no data_center section.",
+        meaning: "A node with the wrong identity does not serve. Otherwise the recorded members stay in effect, and changes are queued.",
+        remedy: "use the same data_center.members everywhere, keep names and numbers unchanged, and give a new member a higher number than all before it",
+        severity: Stays,
+    }
 
-/// This data centre has been retired.
-pub static DATA_CENTER_RETIRED: Cause = Cause {
-    code: "TIM-N156",
-    name: "data_center_retired",
-    reason: "DataCenterRetired",
-    what: "This data centre has been retired.",
-    why: "Its member has, or once had, retired = true here or in another data centre.",
-    meaning: "It takes no logins, and changes that it had not replicated stay here.",
-    remedy: "shut it down; to bring the site back, empty its databases and add it under a new number",
-    severity: Severity::Stays,
-};
+    DATA_CENTER_RETIRED = "TIM-N156" {
+        name: "data_center_retired",
+        reason: "DataCenterRetired",
+        what: "This data centre has been retired.",
+        why: "Its member has, or once had, retired = true here or in another data centre.",
+        meaning: "It takes no logins, and changes that it had not replicated stay here.",
+        remedy: "shut it down; to bring the site back, empty its databases and add it under a new number",
+        severity: Stays,
+    }
 
-/// A cluster that holds data cannot join other data centres.
-pub static DATA_CENTER_NOT_EMPTY: Cause = Cause {
-    code: "TIM-N157",
-    name: "data_center_not_empty",
-    reason: "DataCenterNotEmpty",
-    what: "A cluster that holds data cannot join other data centres.",
-    why: "Only the first data centre may start with accounts or conversations.",
-    meaning: "The cluster keeps serving its own data and replicates nothing.",
-    remedy: "empty its databases, or give it the lowest number in a new deployment and add empty data centres to it",
-    severity: Severity::Stays,
-};
+    DATA_CENTER_NOT_EMPTY = "TIM-N157" {
+        name: "data_center_not_empty",
+        reason: "DataCenterNotEmpty",
+        what: "A cluster that holds data cannot join other data centres.",
+        why: "Only the first data centre may start with accounts or conversations.",
+        meaning: "The cluster keeps serving its own data and replicates nothing.",
+        remedy: "empty its databases, or give it the lowest number in a new deployment and add empty data centres to it",
+        severity: Stays,
+    }
 
-/// This data centre is not replicating or has not caught up yet.
-pub static DATA_CENTER_NOT_ACTIVE: Cause = Cause {
-    code: "TIM-N158",
-    name: "data_center_not_active",
-    reason: "DataCenterNotActive",
-    what: "This data centre is not replicating or has not caught up yet.",
-    why: "It is waiting for its own nodes or for another data centre, copying data, or catching up after data_center.resync was raised.",
-    meaning: "A new or restored data centre is unready until it has caught up. A cluster that is becoming the first data centre keeps serving.",
-    remedy: "wait; if it lasts, check that all nodes have the data_center section and that another data centre is reachable",
-    severity: Severity::Retried,
-};
+    DATA_CENTER_NOT_ACTIVE = "TIM-N158" {
+        name: "data_center_not_active",
+        reason: "DataCenterNotActive",
+        what: "This data centre is not replicating or has not caught up yet.",
+        why: "It is waiting for its own nodes or for another data centre, copying data, or catching up after data_center.resync was raised.",
+        meaning: "A new or restored data centre is unready until it has caught up. A cluster that is becoming the first data centre keeps serving.",
+        remedy: "wait; if it lasts, check that all nodes have the data_center section and that another data centre is reachable",
+        severity: Retried,
+    }
 
-/// Another data centre's clock differs by more than 5 s.
-pub static DATA_CENTER_CLOCK_OFFSET: Cause = Cause {
-    code: "TIM-N159",
-    name: "data_center_clock_offset",
-    reason: "DataCenterClockOffset",
-    what: "Another data centre's clock differs by more than 5 s.",
-    why: "Time synchronisation has failed at one of the sites.",
-    meaning: "Timestamps are off, and the faster clock wins concurrent changes. Causal order is kept and nothing is lost.",
-    remedy: "synchronise the clocks of all nodes with NTP",
-    severity: Severity::Retried,
-};
+    DATA_CENTER_CLOCK_OFFSET = "TIM-N159" {
+        name: "data_center_clock_offset",
+        reason: "DataCenterClockOffset",
+        what: "Another data centre's clock differs by more than 5 s.",
+        why: "Time synchronisation has failed at one of the sites.",
+        meaning: "Timestamps are off, and the faster clock wins concurrent changes. Causal order is kept and nothing is lost.",
+        remedy: "synchronise the clocks of all nodes with NTP",
+        severity: Retried,
+    }
 
-/// A conversation cannot be replicated to another data centre.
-pub static CONVERSATION_NOT_REPLICATED: Cause = Cause {
-    code: "TIM-N160",
-    name: "conversation_not_replicated",
-    reason: "ConversationNotReplicated",
-    what: "A conversation cannot be replicated to another data centre.",
-    why: "Its replication state is damaged in the database, an event needs an unknown storage key, or the other data centre refuses it, for example because it runs an older version.",
-    meaning: "The conversation's later entries stay queued and are retried every 10 s. Other conversations are replicated.",
-    remedy: "upgrade the other data centre if it is older; if a row is damaged, restore this data centre's databases from a backup and raise data_center.resync",
-    severity: Severity::Stays,
-};
+    CONVERSATION_NOT_REPLICATED = "TIM-N160" {
+        name: "conversation_not_replicated",
+        reason: "ConversationNotReplicated",
+        what: "A conversation cannot be replicated to another data centre.",
+        why: "Its replication state is damaged in the database, an event needs an unknown storage key, or the other data centre refuses it, for example because it runs an older version.",
+        meaning: "The conversation's later entries stay queued and are retried every 10 s. Other conversations are replicated.",
+        remedy: "upgrade the other data centre if it is older; if a row is damaged, restore this data centre's databases from a backup and raise data_center.resync",
+        severity: Stays,
+    }
 
-/// The data centre that creates accounts is unavailable.
-pub static REGISTRAR_UNAVAILABLE: Cause = Cause {
-    code: "TIM-N170",
-    name: "registrar_unavailable",
-    reason: "RegistrarUnavailable",
-    what: "The data centre that creates accounts is unavailable.",
-    why: "The registrar, the lowest-numbered data centre that is not retired, is unreachable, or it or this data centre is still synchronising.",
-    meaning: "New accounts cannot be created here, and requests that name an account unknown here fail. Known accounts can log in and send messages.",
-    remedy: "retry later; if the registrar is lost for good, mark it as retired in every data centre",
-    severity: Severity::Retried,
-};
+    REGISTRAR_UNAVAILABLE = "TIM-N170" {
+        name: "registrar_unavailable",
+        reason: "RegistrarUnavailable",
+        what: "The data centre that creates accounts is unavailable.",
+        why: "The registrar, the lowest-numbered data centre that is not retired, is unreachable, or it or this data centre is still synchronising.",
+        meaning: "New accounts cannot be created here, and requests that name an account unknown here fail. Known accounts can log in and send messages.",
+        remedy: "retry later; if the registrar is lost for good, mark it as retired in every data centre",
+        severity: Retried,
+    }
 
-/// An account name was created twice.
-pub static ACCOUNT_CREATED_TWICE: Cause = Cause {
-    code: "TIM-N171",
-    name: "account_created_twice",
-    reason: "AccountCreatedTwice",
-    what: "An account name was created twice.",
-    why: "The registrar lost commits, or was retired while it was still serving clients.",
-    meaning: "Two users may share the account and its conversations, so it is blocked in every data centre.",
-    remedy: "find the account in GET /api/v1/blocks by its untilUnixMillis of 253402300799999, then set a new password or delete it",
-    severity: Severity::Stays,
-};
+    ACCOUNT_CREATED_TWICE = "TIM-N171" {
+        name: "account_created_twice",
+        reason: "AccountCreatedTwice",
+        what: "An account name was created twice.",
+        why: "The registrar lost commits, or was retired while it was still serving clients.",
+        meaning: "Two users may share the account and its conversations, so it is blocked in every data centre.",
+        remedy: "find the account in GET /api/v1/blocks by its untilUnixMillis of 253402300799999, then set a new password or delete it",
+        severity: Stays,
+    }
 
-/// An account from another data centre was refused.
-pub static ACCOUNT_RECORD_MALFORMED: Cause = Cause {
-    code: "TIM-N172",
-    name: "account_record_malformed",
-    reason: "AccountRecordMalformed",
-    what: "An account from another data centre was refused.",
-    why: "Its record is damaged or has a format that this version does not know.",
-    meaning: "The sender keeps the change and retries. Other accounts continue to replicate.",
-    remedy: "run the same version in all data centres",
-    severity: Severity::Stays,
-};
+    ACCOUNT_RECORD_MALFORMED = "TIM-N172" {
+        name: "account_record_malformed",
+        reason: "AccountRecordMalformed",
+        what: "An account from another data centre was refused.",
+        why: "Its record is damaged or has a format that this version does not know.",
+        meaning: "The sender keeps the change and retries. Other accounts continue to replicate.",
+        remedy: "run the same version in all data centres",
+        severity: Stays,
+    }
 
-/// A push provider is unavailable.
-pub static PUSH_FAILS: Cause = Cause {
-    code: "TIM-N173",
-    name: "push_fails",
-    reason: "PushFails",
-    what: "A push notification could not be sent.",
-    why: "The provider is unreachable, timed out, or returned a transient error.",
-    meaning: "The notification is retried for up to 24 hours. Messaging continues.",
-    remedy: "check the provider's status, and that nodes can resolve and connect to it",
-    severity: Severity::Retried,
-};
+    PUSH_FAILS = "TIM-N173" {
+        name: "push_fails",
+        reason: "PushFails",
+        what: "A push notification could not be sent.",
+        why: "The provider is unreachable, timed out, or returned a transient error.",
+        meaning: "The notification is retried for up to 24 hours. Messaging continues.",
+        remedy: "check the provider's status, and that nodes can resolve and connect to it",
+        severity: Retried,
+    }
 
-/// A push provider has rejected a notification.
-pub static PUSH_REJECTED: Cause = Cause {
-    code: "TIM-N174",
-    name: "push_rejected",
-    reason: "PushRejected",
-    what: "A push notification was rejected.",
-    why: "The credentials, topic or environment in [push] do not match the app, or a client has registered an invalid address.",
-    meaning: "The notification is not retried, and the registration is kept. Messaging continues.",
-    remedy: "if tim.push.notifications shows that most are rejected, check the credentials and url of the provider in [push]",
-    severity: Severity::Stays,
-};
+    PUSH_REJECTED = "TIM-N174" {
+        name: "push_rejected",
+        reason: "PushRejected",
+        what: "A push notification was rejected.",
+        why: "The credentials, topic or environment in [push] do not match the app, or a client has registered an invalid address.",
+        meaning: "The notification is not retried, and the registration is kept. Messaging continues.",
+        remedy: "if tim.push.notifications shows that most are rejected, check the credentials and url of the provider in [push]",
+        severity: Stays,
+    }
 
-/// Federation is configured but not active.
-pub static FEDERATION_INACTIVE: Cause = Cause {
-    code: "TIM-N175",
-    name: "federation_inactive",
-    reason: "FederationInactive",
-    what: "Federation is configured but not active.",
-    why: "The cluster has not reached the feature level that federation needs.",
-    meaning: "Local chat works. No cluster is dialled or served, and users cannot join the network.",
-    remedy: "finish the upgrade of all nodes, and remove upgrade.hold_feature_level",
-    severity: Severity::Retried,
-};
+    FEDERATION_INACTIVE = "TIM-N175" {
+        name: "federation_inactive",
+        reason: "FederationInactive",
+        what: "Federation is configured but not active.",
+        why: "The cluster has not reached the feature level that federation needs.",
+        meaning: "Local chat works. No cluster is dialled or served, and users cannot join the network.",
+        remedy: "finish the upgrade of all nodes, and remove upgrade.hold_feature_level",
+        severity: Retried,
+    }
 
-/// The cluster has no address to advertise to other clusters.
-pub static CLUSTER_NOT_ADVERTISED: Cause = Cause {
-    code: "TIM-N176",
-    name: "cluster_not_advertised",
-    reason: "ClusterNotAdvertised",
-    what: "The cluster has no address to advertise to other clusters.",
-    why: "The listeners bind all interfaces and no address is configured, or the configured name does not resolve.",
-    meaning: "Local chat works. Other clusters may not find or reach this one.",
-    remedy: "set federation.advertise.border and federation.advertise.directory to addresses that other clusters can reach",
-    severity: Severity::Retried,
-};
+    CLUSTER_NOT_ADVERTISED = "TIM-N176" {
+        name: "cluster_not_advertised",
+        reason: "ClusterNotAdvertised",
+        what: "The cluster has no address to advertise to other clusters.",
+        why: "The listeners bind all interfaces and no address is configured, or the configured name does not resolve.",
+        meaning: "Local chat works. Other clusters may not find or reach this one.",
+        remedy: "set federation.advertise.border and federation.advertise.directory to addresses that other clusters can reach",
+        severity: Retried,
+    }
 
-/// The federation's directory has failed.
-pub static DIRECTORY_UNAVAILABLE: Cause = Cause {
-    code: "TIM-N177",
-    name: "directory_unavailable",
-    reason: "DirectoryUnavailable",
-    what: "The federation's directory has failed.",
-    why: "Its listener could not be opened or has closed, or it has reached its limit of published records.",
-    meaning: "Existing conversations and invitations work. Lookups of bare addresses fail until the node has restarted the directory.",
-    remedy: "check listeners.directory and the node's limit of open files",
-    severity: Severity::Retried,
-};
+    DIRECTORY_UNAVAILABLE = "TIM-N177" {
+        name: "directory_unavailable",
+        reason: "DirectoryUnavailable",
+        what: "The federation's directory has failed.",
+        why: "Its listener could not be opened or has closed, or it has reached its limit of published records.",
+        meaning: "Existing conversations and invitations work. Lookups of bare addresses fail until the node has restarted the directory.",
+        remedy: "check listeners.directory and the node's limit of open files",
+        severity: Retried,
+    }
 
-/// The federation's directory has no peers.
-pub static DIRECTORY_WITHOUT_PEERS: Cause = Cause {
-    code: "TIM-N178",
-    name: "directory_without_peers",
-    reason: "DirectoryWithoutPeers",
-    what: "The federation's directory has no peers.",
-    why: "The bootstrap peers are down or unreachable, have another network name or cluster ID, or deny this cluster.",
-    meaning: "Existing conversations and invitations work. Bare addresses cannot be looked up or published. The node keeps dialling.",
-    remedy: "check federation.bootstrap and federation.network; list non-public addresses in federation.private_networks",
-    severity: Severity::Retried,
-};
+    DIRECTORY_WITHOUT_PEERS = "TIM-N178" {
+        name: "directory_without_peers",
+        reason: "DirectoryWithoutPeers",
+        what: "The federation's directory has no peers.",
+        why: "The bootstrap peers are down or unreachable, have another network name or cluster ID, or deny this cluster.",
+        meaning: "Existing conversations and invitations work. Bare addresses cannot be looked up or published. The node keeps dialling.",
+        remedy: "check federation.bootstrap and federation.network; list non-public addresses in federation.private_networks",
+        severity: Retried,
+    }
 
-/// A local account has an ID in the form of a network address.
-pub static ADDRESS_LIKE_ACCOUNT: Cause = Cause {
-    code: "TIM-N179",
-    name: "address_like_account",
-    reason: "AddressLikeAccount",
-    what: "A local account has an ID in the form of a network address.",
-    why: "With accounts.ids = \"names\", it was registered as tim1 and 52 characters before federation was configured.",
-    meaning: "The node does not start, because that account could be mistaken for the address. No data is lost.",
-    remedy: "remove the federation section, delete that account, and add the section again",
-    severity: Severity::Stays,
-};
+    ADDRESS_LIKE_ACCOUNT = "TIM-N179" {
+        name: "address_like_account",
+        reason: "AddressLikeAccount",
+        what: "A local account has an ID in the form of a network address.",
+        why: "With accounts.ids = \"names\", it was registered as tim1 and 52 characters before federation was configured.",
+        meaning: "The node does not start, because that account could be mistaken for the address. No data is lost.",
+        remedy: "remove the federation section, delete that account, and add the section again",
+        severity: Stays,
+    }
 
-/// The presence store in Redis is reset repeatedly.
-pub static REDIS_RESETS: Cause = Cause {
-    code: "TIM-N180",
-    name: "redis_resets",
-    reason: "RedisResets",
-    what: "The presence store in Redis is reset repeatedly.",
-    why: "Redis keeps losing its data or the connection: it is flushed, restarts or fails over.",
-    meaning: "After each reset, offline events are delayed and transient messages can be dropped for about 10 s. No stored message is lost.",
-    remedy: "find out what flushes, restarts or disconnects the server, or use the embedded presence store",
-    severity: Severity::Retried,
-};
+    REDIS_RESETS = "TIM-N180" {
+        name: "redis_resets",
+        reason: "RedisResets",
+        what: "The presence store in Redis is reset repeatedly.",
+        why: "Redis keeps losing its data or the connection: it is flushed, restarts or fails over.",
+        meaning: "After each reset, offline events are delayed and transient messages can be dropped for about 10 s. No stored message is lost.",
+        remedy: "find out what flushes, restarts or disconnects the server, or use the embedded presence store",
+        severity: Retried,
+    }
 
-/// The Web Push subject has a reserved domain.
-pub static PUSH_SUBJECT_RESERVED: Cause = Cause {
-    code: "TIM-N181",
-    name: "push_subject_reserved",
-    reason: "PushSubjectReserved",
-    what: "The Web Push subject has a reserved domain.",
-    why: "Apple's push service refuses a contact address whose domain is not public.",
-    meaning: "Safari is likely to receive no notifications. Other browsers are not affected.",
-    remedy: "set push.web.subject to an address on a public domain",
-    severity: Severity::Stays,
-};
+    PUSH_SUBJECT_RESERVED = "TIM-N181" {
+        name: "push_subject_reserved",
+        reason: "PushSubjectReserved",
+        what: "The Web Push subject has a reserved domain.",
+        why: "Apple's push service refuses a contact address whose domain is not public.",
+        meaning: "Safari is likely to receive no notifications. Other browsers are not affected.",
+        remedy: "set push.web.subject to an address on a public domain",
+        severity: Stays,
+    }
 
-/// A disk quota for data from other clusters is reached.
-pub static REMOTE_STORAGE_FULL: Cause = Cause {
-    code: "TIM-N182",
-    name: "remote_storage_full",
-    reason: "RemoteStorageFull",
-    what: "A disk quota for data from other clusters is reached.",
-    why: "The sending account, its cluster or all other clusters together have stored as much here as `federation.limits` allows.",
-    meaning: "The sender keeps its events and retries. Local chat continues.",
-    remedy: "find the account or cluster with `GET /api/v1/federation/storage`; then raise `federation.limits.stored_bytes_*`, set `storage.retention`, or add the cluster to `federation.deny`",
-    severity: Severity::Retried,
-};
+    REMOTE_STORAGE_FULL = "TIM-N182" {
+        name: "remote_storage_full",
+        reason: "RemoteStorageFull",
+        what: "A disk quota for data from other clusters is reached.",
+        why: "The sending account, its cluster or all other clusters together have stored as much here as `federation.limits` allows.",
+        meaning: "The sender keeps its events and retries. Local chat continues.",
+        remedy: "find the account or cluster with `GET /api/v1/federation/storage`; then raise `federation.limits.stored_bytes_*`, set `storage.retention`, or add the cluster to `federation.deny`",
+        severity: Retried,
+    }
 
-/// Another cluster refuses events because of its disk quota.
-pub static PEER_STORAGE_FULL: Cause = Cause {
-    code: "TIM-N183",
-    name: "peer_storage_full",
-    reason: "PeerStorageFull",
-    what: "Another cluster refuses events because of its disk quota.",
-    why: "A local user or this cluster has stored as much there as that cluster allows.",
-    meaning: "The events stay stored here and are retried. Later events of the same conversations wait too.",
-    remedy: "ask the other cluster's administrator to raise `federation.limits.stored_bytes_*` or to set `storage.retention`",
-    severity: Severity::Retried,
-};
+    PEER_STORAGE_FULL = "TIM-N183" {
+        name: "peer_storage_full",
+        reason: "PeerStorageFull",
+        what: "Another cluster refuses events because of its disk quota.",
+        why: "A local user or this cluster has stored as much there as that cluster allows.",
+        meaning: "The events stay stored here and are retried. Later events of the same conversations wait too.",
+        remedy: "ask the other cluster's administrator to raise `federation.limits.stored_bytes_*` or to set `storage.retention`",
+        severity: Retried,
+    }
 
-/// Another cluster's link was refused, because it did not prove that cluster's newest key.
-pub static CLUSTER_KEY_REFUSED: Cause = Cause {
-    code: "TIM-N184",
-    name: "cluster_key_refused",
-    reason: "ClusterKeyRefused",
-    what: "Another cluster's link was refused, because it did not prove that cluster's newest key.",
-    why: "The cluster has rotated its key, and the caller has an older one or one from another root key. It is a node whose key file is outdated, or a thief.",
-    meaning: "Nothing was exchanged on the link. Changes for that cluster are retried.",
-    remedy: "if it lasts, tell that cluster's administrator; if they name another root key, add it to federation.root_keys",
-    severity: Severity::Retried,
-};
+    CLUSTER_KEY_REFUSED = "TIM-N184" {
+        name: "cluster_key_refused",
+        reason: "ClusterKeyRefused",
+        what: "Another cluster's link was refused, because it did not prove that cluster's newest key.",
+        why: "The cluster has rotated its key, and the caller has an older one or one from another root key. It is a node whose key file is outdated, or a thief.",
+        meaning: "Nothing was exchanged on the link. Changes for that cluster are retried.",
+        remedy: "if it lasts, tell that cluster's administrator; if they name another root key, add it to federation.root_keys",
+        severity: Retried,
+    }
 
-/// The node's federation key file does not hold the cluster's newest key.
-pub static CLUSTER_KEY_OUTDATED: Cause = Cause {
-    code: "TIM-N185",
-    name: "cluster_key_outdated",
-    reason: "ClusterKeyOutdated",
-    what: "The node's federation key file does not hold the cluster's newest key.",
-    why: "A rotation has not reached this node yet, or the file was restored from an older backup or belongs to another cluster or root key.",
-    meaning: "Local chat works. Other clusters refuse the links of a node that started with this file.",
-    remedy: "put the newest cluster.key into federation.key_file on every node, or run tim rotate federation-key again with the same root key",
-    severity: Severity::Stays,
-};
+    CLUSTER_KEY_OUTDATED = "TIM-N185" {
+        name: "cluster_key_outdated",
+        reason: "ClusterKeyOutdated",
+        what: "The node's federation key file does not hold the cluster's newest key.",
+        why: "A rotation has not reached this node yet, or the file was restored from an older backup or belongs to another cluster or root key.",
+        meaning: "Local chat works. Other clusters refuse the links of a node that started with this file.",
+        remedy: "put the newest cluster.key into federation.key_file on every node, or run tim rotate federation-key again with the same root key",
+        severity: Stays,
+    }
 
-/// Attachments cannot be copied from another data centre.
-pub static ATTACHMENT_COPY_STALLED: Cause = Cause {
-    code: "TIM-N186",
-    name: "attachment_copy_stalled",
-    reason: "AttachmentCopyStalled",
-    what: "Attachments cannot be copied from another data centre.",
-    why: "This data centre has no attachment store, its store fails, or the peer cannot read a file.",
-    meaning: "Downloads of these files work only while a data centre that has them is reachable, and the peer's retirement waits.",
-    remedy: "configure or repair the attachment store that the message names; restore a lost file from a backup; to retire the peer without the files, stop its nodes",
-    severity: Severity::Stays,
-};
+    ATTACHMENT_COPY_STALLED = "TIM-N186" {
+        name: "attachment_copy_stalled",
+        reason: "AttachmentCopyStalled",
+        what: "Attachments cannot be copied from another data centre.",
+        why: "This data centre has no attachment store, its store fails, or the peer cannot read a file.",
+        meaning: "Downloads of these files work only while a data centre that has them is reachable, and the peer's retirement waits.",
+        remedy: "configure or repair the attachment store that the message names; restore a lost file from a backup; to retire the peer without the files, stop its nodes",
+        severity: Stays,
+    }
 
-/// A data centre is being retired.
-pub static DATA_CENTER_RETIRING: Cause = Cause {
-    code: "TIM-N187",
-    name: "data_center_retiring",
-    reason: "DataCenterRetiring",
-    what: "A data centre is being retired.",
-    why: "It is marked as retired, and this data centre is copying or checking its attachments.",
-    meaning: "It replicates as before. The retirement takes effect once its files are here, or after it has been unreachable for up to 10 minutes.",
-    remedy: "keep it running until it is shown as Retired; to retire it without its files, stop its nodes",
-    severity: Severity::Retried,
-};
-
-/// Every cause of this class, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &ADDRESS_IN_USE,
-    &WRONG_CLUSTER_SECRET,
-    &WRONG_CLUSTER,
-    &NODE_UNREACHABLE,
-    &UNSUPPORTED_VERSION,
-    &CERTIFICATE_EXPIRED,
-    &CERTIFICATE_UNREADABLE,
-    &CLOCK_JUMP,
-    &NO_LEADER,
-    &DRAINING,
-    &OVERLOADED,
-    &KEY_RING_UNREADABLE,
-    &DECLARED_DEAD,
-    &CONTROL_LOG,
-    &ADDRESS_NOT_USABLE,
-    &STARTING,
-    &WEBHOOK_FAILS,
-    &ISSUER_KEYS_UNREADABLE,
-    &LOGIN_CALLBACK_FAILS,
-    &USER_DATABASE_FAILS,
-    &WEBHOOK_BEHIND,
-    &LISTENER_CERTIFICATE_UNUSABLE,
-    &LISTENER_CERTIFICATE_EXPIRED,
-    &RECOVERY_REFUSED,
-    &RECOVERY_FAILED,
-    &USER_RECORD_UNUSABLE,
-    &INVALID_PROXY_HEADER,
-    &WEBHOOK_EVENTS_DEFERRED,
-    &REDIS_URL_INVALID,
-    &REDIS_UNAVAILABLE,
-    &REDIS_ACCESS_DENIED,
-    &REDIS_UNSUPPORTED,
-    &DATA_CENTER_UNREACHABLE,
-    &WRONG_LINK_KEY,
-    &DATA_CENTER_STORAGE_KEY_DIFFERS,
-    &DATA_CENTER_ACCOUNT_RULE_DIFFERS,
-    &OTHER_DEPLOYMENT,
-    &DATA_CENTER_MEMBER_MISMATCH,
-    &DATA_CENTER_RETIRED,
-    &DATA_CENTER_NOT_EMPTY,
-    &DATA_CENTER_NOT_ACTIVE,
-    &DATA_CENTER_CLOCK_OFFSET,
-    &CONVERSATION_NOT_REPLICATED,
-    &REGISTRAR_UNAVAILABLE,
-    &ACCOUNT_CREATED_TWICE,
-    &ACCOUNT_RECORD_MALFORMED,
-    &PUSH_FAILS,
-    &PUSH_REJECTED,
-    &FEDERATION_INACTIVE,
-    &CLUSTER_NOT_ADVERTISED,
-    &DIRECTORY_UNAVAILABLE,
-    &DIRECTORY_WITHOUT_PEERS,
-    &ADDRESS_LIKE_ACCOUNT,
-    &REDIS_RESETS,
-    &PUSH_SUBJECT_RESERVED,
-    &REMOTE_STORAGE_FULL,
-    &PEER_STORAGE_FULL,
-    &CLUSTER_KEY_REFUSED,
-    &CLUSTER_KEY_OUTDATED,
-    &ATTACHMENT_COPY_STALLED,
-    &DATA_CENTER_RETIRING,
-];
+    DATA_CENTER_RETIRING = "TIM-N187" {
+        name: "data_center_retiring",
+        reason: "DataCenterRetiring",
+        what: "A data centre is being retired.",
+        why: "It is marked as retired, and this data centre is copying or checking its attachments.",
+        meaning: "It replicates as before. The retirement takes effect once its files are here, or after it has been unreachable for up to 10 minutes.",
+        remedy: "keep it running until it is shown as Retired; to retire it without its files, stop its nodes",
+        severity: Retried,
+    }
+}

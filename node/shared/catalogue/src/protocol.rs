@@ -1,553 +1,425 @@
 //! Class P: the client protocol.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// The command is not supported.
-pub static NOT_SUPPORTED: Cause = Cause {
-    code: "TIM-P101",
-    name: "command_not_supported",
-    reason: "CommandNotSupported",
-    what: "The command is not supported.",
-    why: "The client sent a command that is unknown or not implemented in this version.",
-    meaning: "The command has no effect; the connection stays open.",
-    remedy: "do not send this command",
-    severity: Severity::Stays,
-};
+causes! {
+    NOT_SUPPORTED = "TIM-P101" {
+        name: "command_not_supported",
+        reason: "CommandNotSupported",
+        what: "The command is not supported.",
+        why: "The client sent a command that is unknown or not implemented in this version.",
+        meaning: "The command has no effect; the connection stays open.",
+        remedy: "do not send this command",
+        severity: Stays,
+    }
 
-/// The command is disabled in this cluster.
-pub static SWITCHED_OFF: Cause = Cause {
-    code: "TIM-P102",
-    name: "command_switched_off",
-    reason: "CommandSwitchedOff",
-    what: "The command is disabled in this cluster.",
-    why: "Its number is listed in sessions.commands_off.",
-    meaning: "The command has no effect; the connection stays open.",
-    remedy: "do not send this command, or remove it from sessions.commands_off",
-    severity: Severity::Stays,
-};
+    SWITCHED_OFF = "TIM-P102" {
+        name: "command_switched_off",
+        reason: "CommandSwitchedOff",
+        what: "The command is disabled in this cluster.",
+        why: "Its number is listed in sessions.commands_off.",
+        meaning: "The command has no effect; the connection stays open.",
+        remedy: "do not send this command, or remove it from sessions.commands_off",
+        severity: Stays,
+    }
 
-/// The client exceeded a rate limit.
-pub static TOO_FAST: Cause = Cause {
-    code: "TIM-P103",
-    name: "too_fast",
-    reason: "TooFast",
-    what: "The client exceeded a rate limit.",
-    why: "It sent requests faster than a setting in limits allows.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "retry after the given delay, or raise the named limit",
-    severity: Severity::Retried,
-};
+    TOO_FAST = "TIM-P103" {
+        name: "too_fast",
+        reason: "TooFast",
+        what: "The client exceeded a rate limit.",
+        why: "It sent requests faster than a setting in limits allows.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "retry after the given delay, or raise the named limit",
+        severity: Retried,
+    }
 
-/// A frame has an invalid field.
-pub static INVALID_FIELD: Cause = Cause {
-    code: "TIM-P104",
-    name: "invalid_field",
-    reason: "InvalidField",
-    what: "A frame has an invalid field.",
-    why: "The client omitted a required value or sent an invalid one.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "correct the field named in the message",
-    severity: Severity::Stays,
-};
+    INVALID_FIELD = "TIM-P104" {
+        name: "invalid_field",
+        reason: "InvalidField",
+        what: "A frame has an invalid field.",
+        why: "The client omitted a required value or sent an invalid one.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "correct the field named in the message",
+        severity: Stays,
+    }
 
-/// The account has reached its session limit.
-pub static TOO_MANY_DEVICES: Cause = Cause {
-    code: "TIM-P105",
-    name: "too_many_devices",
-    reason: "TooManyDevices",
-    what: "The account has reached its session limit.",
-    why: "Another of its devices has just logged in.",
-    meaning: "The login is rejected. Sessions whose clients still respond stay open.",
-    remedy: "retry the login after the given delay, or raise the named limit",
-    severity: Severity::Retried,
-};
+    TOO_MANY_DEVICES = "TIM-P105" {
+        name: "too_many_devices",
+        reason: "TooManyDevices",
+        what: "The account has reached its session limit.",
+        why: "Another of its devices has just logged in.",
+        meaning: "The login is rejected. Sessions whose clients still respond stay open.",
+        remedy: "retry the login after the given delay, or raise the named limit",
+        severity: Retried,
+    }
 
-/// The account is blocked.
-pub static ACCOUNT_BLOCKED: Cause = Cause {
-    code: "TIM-P106",
-    name: "account_blocked",
-    reason: "AccountBlocked",
-    what: "The account is blocked.",
-    why: "An administrator blocked it until the time given in the message.",
-    meaning: "Its sessions were closed and it cannot log in. Messages sent to it are stored for later delivery.",
-    remedy: "wait for the block to expire, or ask an administrator to remove it",
-    severity: Severity::Stays,
-};
+    ACCOUNT_BLOCKED = "TIM-P106" {
+        name: "account_blocked",
+        reason: "AccountBlocked",
+        what: "The account is blocked.",
+        why: "An administrator blocked it until the time given in the message.",
+        meaning: "Its sessions were closed and it cannot log in. Messages sent to it are stored for later delivery.",
+        remedy: "wait for the block to expire, or ask an administrator to remove it",
+        severity: Stays,
+    }
 
-/// A frame or request is too large.
-pub static FRAME_TOO_LARGE: Cause = Cause {
-    code: "TIM-P107",
-    name: "frame_too_large",
-    reason: "FrameTooLarge",
-    what: "A frame or request is too large.",
-    why: "It exceeds limits.frame_bytes_max or, before login, limits.login_frame_bytes_max.",
-    meaning: "The node does not read it and closes the connection, because the data after it cannot be read either.",
-    remedy: "send smaller frames, or raise the named limit",
-    severity: Severity::Stays,
-};
+    FRAME_TOO_LARGE = "TIM-P107" {
+        name: "frame_too_large",
+        reason: "FrameTooLarge",
+        what: "A frame or request is too large.",
+        why: "It exceeds limits.frame_bytes_max or, before login, limits.login_frame_bytes_max.",
+        meaning: "The node does not read it and closes the connection, because the data after it cannot be read either.",
+        remedy: "send smaller frames, or raise the named limit",
+        severity: Stays,
+    }
 
-/// The node timed out reading a request.
-pub static REQUEST_TOO_SLOW: Cause = Cause {
-    code: "TIM-P108",
-    name: "request_too_slow",
-    reason: "RequestTooSlow",
-    what: "The node timed out reading a request.",
-    why: "The client or its network is slow or has stalled.",
-    meaning: "The request has no effect; the connection is closed.",
-    remedy: "retry the request",
-    severity: Severity::Retried,
-};
+    REQUEST_TOO_SLOW = "TIM-P108" {
+        name: "request_too_slow",
+        reason: "RequestTooSlow",
+        what: "The node timed out reading a request.",
+        why: "The client or its network is slow or has stalled.",
+        meaning: "The request has no effect; the connection is closed.",
+        remedy: "retry the request",
+        severity: Retried,
+    }
 
-/// The operation is not allowed for this account.
-pub static REFUSED_BY_A_RULE: Cause = Cause {
-    code: "TIM-P109",
-    name: "refused_by_a_rule",
-    reason: "RefusedByARule",
-    what: "The operation is not allowed for this account.",
-    why: "A roster or room rule forbids it. The message names the rule.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "complete the step given in the message, then retry",
-    severity: Severity::Stays,
-};
+    REFUSED_BY_A_RULE = "TIM-P109" {
+        name: "refused_by_a_rule",
+        reason: "RefusedByARule",
+        what: "The operation is not allowed for this account.",
+        why: "A roster or room rule forbids it. The message names the rule.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "complete the step given in the message, then retry",
+        severity: Stays,
+    }
 
-/// The requested object does not exist or belongs to another account.
-pub static NO_SUCH_OBJECT: Cause = Cause {
-    code: "TIM-P110",
-    name: "no_such_object",
-    reason: "NoSuchObject",
-    what: "The requested object does not exist or belongs to another account.",
-    why: "It never existed or was deleted, or the request does not refer to it by ID.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "use the ID described in the message",
-    severity: Severity::Stays,
-};
+    NO_SUCH_OBJECT = "TIM-P110" {
+        name: "no_such_object",
+        reason: "NoSuchObject",
+        what: "The requested object does not exist or belongs to another account.",
+        why: "It never existed or was deleted, or the request does not refer to it by ID.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "use the ID described in the message",
+        severity: Stays,
+    }
 
-/// The cluster's feature level does not allow the operation.
-pub static FEATURE_LEVEL_TOO_LOW: Cause = Cause {
-    code: "TIM-P111",
-    name: "feature_level_too_low",
-    reason: "FeatureNotActive",
-    what: "The cluster's feature level does not allow this operation.",
-    why: "The messenger extension writes data that older nodes cannot read.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "upgrade every node and raise the feature level; see docs/how-to/upgrade.md",
-    severity: Severity::Stays,
-};
+    FEATURE_LEVEL_TOO_LOW = "TIM-P111" {
+        name: "feature_level_too_low",
+        reason: "FeatureNotActive",
+        what: "The cluster's feature level does not allow this operation.",
+        why: "The messenger extension writes data that older nodes cannot read.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "upgrade every node and raise the feature level; see docs/how-to/upgrade.md",
+        severity: Stays,
+    }
 
-/// Attachments are not configured.
-pub static ATTACHMENTS_DISABLED: Cause = Cause {
-    code: "TIM-P112",
-    name: "attachments_disabled",
-    reason: "AttachmentsDisabled",
-    what: "Attachments are not configured.",
-    why: "Neither attachments.directory nor attachments.s3.bucket is set.",
-    meaning: "The upload is refused. Messages without attachments are not affected.",
-    remedy: "configure file storage; see docs/how-to/attachments.md",
-    severity: Severity::Stays,
-};
+    ATTACHMENTS_DISABLED = "TIM-P112" {
+        name: "attachments_disabled",
+        reason: "AttachmentsDisabled",
+        what: "Attachments are not configured.",
+        why: "Neither attachments.directory nor attachments.s3.bucket is set.",
+        meaning: "The upload is refused. Messages without attachments are not affected.",
+        remedy: "configure file storage; see docs/how-to/attachments.md",
+        severity: Stays,
+    }
 
-/// An attachment is too large.
-pub static ATTACHMENT_TOO_LARGE: Cause = Cause {
-    code: "TIM-P113",
-    name: "attachment_too_large",
-    reason: "AttachmentTooLarge",
-    what: "An attachment is too large.",
-    why: "It exceeds attachments.file_bytes_max, or its content is longer than the size that the client declared.",
-    meaning: "Nothing is stored, and no quota is used.",
-    remedy: "send a smaller file, declare the right size, or raise the limit",
-    severity: Severity::Stays,
-};
+    ATTACHMENT_TOO_LARGE = "TIM-P113" {
+        name: "attachment_too_large",
+        reason: "AttachmentTooLarge",
+        what: "An attachment is too large.",
+        why: "It exceeds attachments.file_bytes_max, or its content is longer than the size that the client declared.",
+        meaning: "Nothing is stored, and no quota is used.",
+        remedy: "send a smaller file, declare the right size, or raise the limit",
+        severity: Stays,
+    }
 
-/// The account has reached its attachment quota.
-pub static ATTACHMENT_QUOTA: Cause = Cause {
-    code: "TIM-P114",
-    name: "attachment_quota",
-    reason: "AttachmentQuotaExceeded",
-    what: "The account has reached its attachment quota.",
-    why: "It would exceed attachments.quota_bytes, 100,000 files, or 32 uploads that have not been sent.",
-    meaning: "The upload is refused. Existing attachments stay.",
-    remedy: "delete messages with attachments, send or cancel pending uploads, or raise the quota",
-    severity: Severity::Stays,
-};
+    ATTACHMENT_QUOTA = "TIM-P114" {
+        name: "attachment_quota",
+        reason: "AttachmentQuotaExceeded",
+        what: "The account has reached its attachment quota.",
+        why: "It would exceed attachments.quota_bytes, 100,000 files, or 32 uploads that have not been sent.",
+        meaning: "The upload is refused. Existing attachments stay.",
+        remedy: "delete messages with attachments, send or cancel pending uploads, or raise the quota",
+        severity: Stays,
+    }
 
-/// An attachment path is invalid or has expired.
-pub static ATTACHMENT_PATH_INVALID: Cause = Cause {
-    code: "TIM-P115",
-    name: "attachment_path_invalid",
-    reason: "AttachmentPathInvalid",
-    what: "An attachment path is invalid or has expired.",
-    why: "Upload paths last 10 minutes and download paths one hour. A path may also be truncated, or used with the wrong method.",
-    meaning: "The request has no effect.",
-    remedy: "request a new path with the upload or download operation",
-    severity: Severity::Stays,
-};
+    ATTACHMENT_PATH_INVALID = "TIM-P115" {
+        name: "attachment_path_invalid",
+        reason: "AttachmentPathInvalid",
+        what: "An attachment path is invalid or has expired.",
+        why: "Upload paths last 10 minutes and download paths one hour. A path may also be truncated, or used with the wrong method.",
+        meaning: "The request has no effect.",
+        remedy: "request a new path with the upload or download operation",
+        severity: Stays,
+    }
 
-/// An upload did not complete.
-pub static UPLOAD_INCOMPLETE: Cause = Cause {
-    code: "TIM-P116",
-    name: "upload_incomplete",
-    reason: "UploadIncomplete",
-    what: "An upload did not complete.",
-    why: "The content was shorter than the declared size, the connection failed, the client stalled, or the offset was wrong.",
-    meaning: "After a PATCH, the content so far is kept. After a PUT, it is deleted and its quota is released.",
-    remedy: "query the offset with HEAD and send the rest; after a PUT, start a new upload",
-    severity: Severity::Retried,
-};
+    UPLOAD_INCOMPLETE = "TIM-P116" {
+        name: "upload_incomplete",
+        reason: "UploadIncomplete",
+        what: "An upload did not complete.",
+        why: "The content was shorter than the declared size, the connection failed, the client stalled, or the offset was wrong.",
+        meaning: "After a PATCH, the content so far is kept. After a PUT, it is deleted and its quota is released.",
+        remedy: "query the offset with HEAD and send the rest; after a PUT, start a new upload",
+        severity: Retried,
+    }
 
-/// A plain message was sent to an encrypted conversation.
-pub static ENCRYPTION_REQUIRED: Cause = Cause {
-    code: "TIM-P117",
-    name: "encryption_required",
-    reason: "EncryptionRequired",
-    what: "The conversation accepts only encrypted messages.",
-    why: "End-to-end encryption is enabled for the conversation, and the message, edit or reaction names no key epoch.",
-    meaning: "Nothing is stored. Encryption cannot be turned off.",
-    remedy: "use a client that supports end-to-end encryption",
-    severity: Severity::Stays,
-};
+    ENCRYPTION_REQUIRED = "TIM-P117" {
+        name: "encryption_required",
+        reason: "EncryptionRequired",
+        what: "The conversation accepts only encrypted messages.",
+        why: "End-to-end encryption is enabled for the conversation, and the message, edit or reaction names no key epoch.",
+        meaning: "Nothing is stored. Encryption cannot be turned off.",
+        remedy: "use a client that supports end-to-end encryption",
+        severity: Stays,
+    }
 
-/// A message was encrypted for an earlier set of readers.
-pub static STALE_KEY_EPOCH: Cause = Cause {
-    code: "TIM-P118",
-    name: "stale_key_epoch",
-    reason: "StaleKeyEpoch",
-    what: "The conversation's key epoch has changed.",
-    why: "A member joined or left, a device was removed, or the founder signed a new member list.",
-    meaning: "Nothing is stored. The SDKs encrypt the message again and resend it.",
-    remedy: "request conversationKeys, start a new session and encrypt the message again",
-    severity: Severity::Retried,
-};
+    STALE_KEY_EPOCH = "TIM-P118" {
+        name: "stale_key_epoch",
+        reason: "StaleKeyEpoch",
+        what: "The conversation's key epoch has changed.",
+        why: "A member joined or left, a device was removed, or the founder signed a new member list.",
+        meaning: "Nothing is stored. The SDKs encrypt the message again and resend it.",
+        remedy: "request conversationKeys, start a new session and encrypt the message again",
+        severity: Retried,
+    }
 
-/// A compare-and-swap of an account's keys failed.
-pub static KEYS_CHANGED: Cause = Cause {
-    code: "TIM-P119",
-    name: "keys_changed",
-    reason: "KeysChanged",
-    what: "The account's keys have changed.",
-    why: "Another device has replaced the record or the vault since the token was issued, or putKeys had no token although keys exist.",
-    meaning: "Nothing is stored. The SDKs read the keys and repeat the change.",
-    remedy: "request keys, apply the change to the result and send putKeys with the new token",
-    severity: Severity::Retried,
-};
+    KEYS_CHANGED = "TIM-P119" {
+        name: "keys_changed",
+        reason: "KeysChanged",
+        what: "The account's keys have changed.",
+        why: "Another device has replaced the record or the vault since the token was issued, or putKeys had no token although keys exist.",
+        meaning: "Nothing is stored. The SDKs read the keys and repeat the change.",
+        remedy: "request keys, apply the change to the result and send putKeys with the new token",
+        severity: Retried,
+    }
 
-/// An account has no key record.
-pub static ENCRYPTION_NOT_SET_UP: Cause = Cause {
-    code: "TIM-P120",
-    name: "encryption_not_set_up",
-    reason: "EncryptionNotSetUp",
-    what: "An account has not set up end-to-end encryption.",
-    why: "Encrypting a direct conversation needs the key records of both accounts, and a room that of its founder.",
-    meaning: "The conversation stays unencrypted.",
-    remedy: "set up encryption on one of that account's devices, then try again",
-    severity: Severity::Stays,
-};
+    ENCRYPTION_NOT_SET_UP = "TIM-P120" {
+        name: "encryption_not_set_up",
+        reason: "EncryptionNotSetUp",
+        what: "An account has not set up end-to-end encryption.",
+        why: "Encrypting a direct conversation needs the key records of both accounts, and a room that of its founder.",
+        meaning: "The conversation stays unencrypted.",
+        remedy: "set up encryption on one of that account's devices, then try again",
+        severity: Stays,
+    }
 
-/// The cluster has no credentials for a push provider.
-pub static PUSH_NOT_CONFIGURED: Cause = Cause {
-    code: "TIM-P121",
-    name: "push_not_configured",
-    reason: "PushNotConfigured",
-    what: "The push provider is not configured.",
-    why: "The configuration has no credentials for it in [push.web], [push.apns] or [push.fcm].",
-    meaning: "The device is not registered. It receives its messages when it connects.",
-    remedy: "use one of the providers that the info operation returns, or ask an administrator to configure this one",
-    severity: Severity::Stays,
-};
+    PUSH_NOT_CONFIGURED = "TIM-P121" {
+        name: "push_not_configured",
+        reason: "PushNotConfigured",
+        what: "The push provider is not configured.",
+        why: "The configuration has no credentials for it in [push.web], [push.apns] or [push.fcm].",
+        meaning: "The device is not registered. It receives its messages when it connects.",
+        remedy: "use one of the providers that the info operation returns, or ask an administrator to configure this one",
+        severity: Stays,
+    }
 
-/// A push endpoint or token is malformed or not allowed.
-pub static PUSH_ADDRESS_REFUSED: Cause = Cause {
-    code: "TIM-P122",
-    name: "push_address_refused",
-    reason: "PushAddressRefused",
-    what: "The push address is refused.",
-    why: "The token is malformed, or the Web Push endpoint is not an https URL on port 443 of a domain in push.web.hosts.",
-    meaning: "The device keeps its previous registration, if it has one.",
-    remedy: "send the endpoint or token exactly as the browser or operating system returned it, or add the domain to push.web.hosts",
-    severity: Severity::Stays,
-};
+    PUSH_ADDRESS_REFUSED = "TIM-P122" {
+        name: "push_address_refused",
+        reason: "PushAddressRefused",
+        what: "The push address is refused.",
+        why: "The token is malformed, or the Web Push endpoint is not an https URL on port 443 of a domain in push.web.hosts.",
+        meaning: "The device keeps its previous registration, if it has one.",
+        remedy: "send the endpoint or token exactly as the browser or operating system returned it, or add the domain to push.web.hosts",
+        severity: Stays,
+    }
 
-/// A cluster cannot act for an address while it gains or loses it.
-pub static ADDRESS_MOVING: Cause = Cause {
-    code: "TIM-P123",
-    name: "address_moving",
-    reason: "AddressMoving",
-    what: "The address is moving to or from this cluster.",
-    why: "The cluster is still copying the conversation from another cluster, or is handing the address over to its other host.",
-    meaning: "Nothing was stored.",
-    remedy: "send the request to the address's other host, or retry when the network operation reports the state active",
-    severity: Severity::Retried,
-};
+    ADDRESS_MOVING = "TIM-P123" {
+        name: "address_moving",
+        reason: "AddressMoving",
+        what: "The address is moving to or from this cluster.",
+        why: "The cluster is still copying the conversation from another cluster, or is handing the address over to its other host.",
+        meaning: "Nothing was stored.",
+        remedy: "send the request to the address's other host, or retry when the network operation reports the state active",
+        severity: Retried,
+    }
 
-/// The cluster is not part of a network.
-pub static FEDERATION_DISABLED: Cause = Cause {
-    code: "TIM-P124",
-    name: "federation_disabled",
-    reason: "FederationDisabled",
-    what: "Federation is not configured.",
-    why: "The configuration has no section [federation].",
-    meaning: "The cluster hosts no addresses. Local accounts are not affected.",
-    remedy: "ask an administrator to set spec.federation, or use a cluster that has it",
-    severity: Severity::Stays,
-};
+    FEDERATION_DISABLED = "TIM-P124" {
+        name: "federation_disabled",
+        reason: "FederationDisabled",
+        what: "Federation is not configured.",
+        why: "The configuration has no section [federation].",
+        meaning: "The cluster hosts no addresses. Local accounts are not affected.",
+        remedy: "ask an administrator to set spec.federation, or use a cluster that has it",
+        severity: Stays,
+    }
 
-/// The account has no address on this cluster.
-pub static NOT_JOINED: Cause = Cause {
-    code: "TIM-P125",
-    name: "not_joined",
-    reason: "NotJoined",
-    what: "The account has not joined the network.",
-    why: "It never joined on this cluster, or its address has left or moved to other hosts.",
-    meaning: "Nothing was changed.",
-    remedy: "run `tim network join`, or connect to one of the address's hosts",
-    severity: Severity::Stays,
-};
+    NOT_JOINED = "TIM-P125" {
+        name: "not_joined",
+        reason: "NotJoined",
+        what: "The account has not joined the network.",
+        why: "It never joined on this cluster, or its address has left or moved to other hosts.",
+        meaning: "Nothing was changed.",
+        remedy: "run `tim network join`, or connect to one of the address's hosts",
+        severity: Stays,
+    }
 
-/// A change of an address's hosts is refused.
-pub static HOSTING_REFUSED: Cause = Cause {
-    code: "TIM-P126",
-    name: "hosting_refused",
-    reason: "HostingRefused",
-    what: "The cluster refuses to join or leave.",
-    why: "The host record or the proof is invalid, a newer record exists, the account has another address, or the address has another owner.",
-    meaning: "The address's hosts are unchanged.",
-    remedy: "follow the message; use the recovery key of the address, and the account that joined with it",
-    severity: Severity::Stays,
-};
+    HOSTING_REFUSED = "TIM-P126" {
+        name: "hosting_refused",
+        reason: "HostingRefused",
+        what: "The cluster refuses to join or leave.",
+        why: "The host record or the proof is invalid, a newer record exists, the account has another address, or the address has another owner.",
+        meaning: "The address's hosts are unchanged.",
+        remedy: "follow the message; use the recovery key of the address, and the account that joined with it",
+        severity: Stays,
+    }
 
-/// An operation cannot involve an address.
-pub static NOT_FOR_ADDRESSES: Cause = Cause {
-    code: "TIM-P127",
-    name: "not_for_addresses",
-    reason: "NotForAddresses",
-    what: "The operation is not supported for addresses.",
-    why: "Addresses talk only to addresses, and only through operations that can cross clusters.",
-    meaning: "Nothing was stored; the connection stays open.",
-    remedy: "use the local account's session for local accounts and rooms, and the address's session for addresses",
-    severity: Severity::Stays,
-};
+    NOT_FOR_ADDRESSES = "TIM-P127" {
+        name: "not_for_addresses",
+        reason: "NotForAddresses",
+        what: "The operation is not supported for addresses.",
+        why: "Addresses talk only to addresses, and only through operations that can cross clusters.",
+        meaning: "Nothing was stored; the connection stays open.",
+        remedy: "use the local account's session for local accounts and rooms, and the address's session for addresses",
+        severity: Stays,
+    }
 
-/// An address cannot be served now.
-pub static ADDRESS_UNAVAILABLE: Cause = Cause {
-    code: "TIM-P128",
-    name: "address_unavailable",
-    reason: "AddressUnavailable",
-    what: "The address is temporarily unavailable.",
-    why: "The directory or its hosts did not respond.",
-    meaning: "Nothing was stored. The address may still exist.",
-    remedy: "retry later, use an invitation instead of the bare address, or connect to the address's other host",
-    severity: Severity::Retried,
-};
+    ADDRESS_UNAVAILABLE = "TIM-P128" {
+        name: "address_unavailable",
+        reason: "AddressUnavailable",
+        what: "The address is temporarily unavailable.",
+        why: "The directory or its hosts did not respond.",
+        meaning: "Nothing was stored. The address may still exist.",
+        remedy: "retry later, use an invitation instead of the bare address, or connect to the address's other host",
+        severity: Retried,
+    }
 
-/// The send hook has refused a message.
-pub static REFUSED_BY_HOOK: Cause = Cause {
-    code: "TIM-P129",
-    name: "refused_by_hook",
-    reason: "RefusedByHook",
-    what: "The message is refused by moderation.",
-    why: "The endpoint in [send_hook] refused the message or edit. The error includes its reason.",
-    meaning: "Nothing was stored or delivered.",
-    remedy: "change the message as the reason says, or ask an administrator",
-    severity: Severity::Stays,
-};
+    REFUSED_BY_HOOK = "TIM-P129" {
+        name: "refused_by_hook",
+        reason: "RefusedByHook",
+        what: "The message is refused by moderation.",
+        why: "The endpoint in [send_hook] refused the message or edit. The error includes its reason.",
+        meaning: "Nothing was stored or delivered.",
+        remedy: "change the message as the reason says, or ask an administrator",
+        severity: Stays,
+    }
 
-/// The send hook has given no valid response.
-pub static HOOK_UNAVAILABLE: Cause = Cause {
-    code: "TIM-P130",
-    name: "hook_unavailable",
-    reason: "HookUnavailable",
-    what: "The moderation service is unavailable.",
-    why: "The endpoint in [send_hook] failed, gave an invalid response or missed its deadline.",
-    meaning: "Nothing was stored or delivered.",
-    remedy: "retry later; an administrator can check the endpoint, or allow messages while it fails",
-    severity: Severity::Retried,
-};
+    HOOK_UNAVAILABLE = "TIM-P130" {
+        name: "hook_unavailable",
+        reason: "HookUnavailable",
+        what: "The moderation service is unavailable.",
+        why: "The endpoint in [send_hook] failed, gave an invalid response or missed its deadline.",
+        meaning: "Nothing was stored or delivered.",
+        remedy: "retry later; an administrator can check the endpoint, or allow messages while it fails",
+        severity: Retried,
+    }
 
-/// A piece does not continue a streamed message.
-pub static STREAM_INTERRUPTED: Cause = Cause {
-    code: "TIM-P131",
-    name: "stream_interrupted",
-    reason: "StreamInterrupted",
-    what: "The streamed message cannot be continued.",
-    why: "It was not started on this connection, it has ended or timed out, or the piece's offset leaves a gap.",
-    meaning: "The piece was not added. A message that has timed out is stored with its earlier text and marked as incomplete.",
-    remedy: "send the piece at the offset that the error names, or send the remaining text as a new message",
-    severity: Severity::Stays,
-};
+    STREAM_INTERRUPTED = "TIM-P131" {
+        name: "stream_interrupted",
+        reason: "StreamInterrupted",
+        what: "The streamed message cannot be continued.",
+        why: "It was not started on this connection, it has ended or timed out, or the piece's offset leaves a gap.",
+        meaning: "The piece was not added. A message that has timed out is stored with its earlier text and marked as incomplete.",
+        remedy: "send the piece at the offset that the error names, or send the remaining text as a new message",
+        severity: Stays,
+    }
 
-/// An invitation or a link does not admit the account.
-pub static INVITATION_INVALID: Cause = Cause {
-    code: "TIM-P132",
-    name: "invitation_invalid",
-    reason: "InvitationInvalid",
-    what: "The invitation is not valid.",
-    why: "The link is damaged, has expired or was revoked, or the account has no open invitation to the room.",
-    meaning: "The account has not joined the room.",
-    remedy: "ask the room's founder or a manager for a new invitation",
-    severity: Severity::Stays,
-};
+    INVITATION_INVALID = "TIM-P132" {
+        name: "invitation_invalid",
+        reason: "InvitationInvalid",
+        what: "The invitation is not valid.",
+        why: "The link is damaged, has expired or was revoked, or the account has no open invitation to the room.",
+        meaning: "The account has not joined the room.",
+        remedy: "ask the room's founder or a manager for a new invitation",
+        severity: Stays,
+    }
 
-/// This cluster does not offer mailboxes.
-pub static MAILBOXES_DISABLED: Cause = Cause {
-    code: "TIM-P133",
-    name: "mailboxes_disabled",
-    reason: "MailboxesDisabled",
-    what: "This cluster does not offer mailboxes.",
-    why: "Mailboxes are switched off, or the cluster has not reached feature level 3.",
-    meaning: "Private contacts cannot be used here. Other chat is not affected.",
-    remedy: "set mailboxes.enabled to true, and finish upgrading all nodes",
-    severity: Severity::Stays,
-};
+    MAILBOXES_DISABLED = "TIM-P133" {
+        name: "mailboxes_disabled",
+        reason: "MailboxesDisabled",
+        what: "This cluster does not offer mailboxes.",
+        why: "Mailboxes are switched off, or the cluster has not reached feature level 3.",
+        meaning: "Private contacts cannot be used here. Other chat is not affected.",
+        remedy: "set mailboxes.enabled to true, and finish upgrading all nodes",
+        severity: Stays,
+    }
 
-/// The key may not use this mailbox.
-pub static MAILBOX_DENIED: Cause = Cause {
-    code: "TIM-P134",
-    name: "mailbox_denied",
-    reason: "MailboxDenied",
-    what: "The key may not use this mailbox.",
-    why: "The key is not one that the operation accepts, or the connection is logged in.",
-    meaning: "Nothing was read or changed.",
-    remedy: "use the mailbox's read key, or for put its write key, on a connection without a login",
-    severity: Severity::Stays,
-};
+    MAILBOX_DENIED = "TIM-P134" {
+        name: "mailbox_denied",
+        reason: "MailboxDenied",
+        what: "The key may not use this mailbox.",
+        why: "The key is not one that the operation accepts, or the connection is logged in.",
+        meaning: "Nothing was read or changed.",
+        remedy: "use the mailbox's read key, or for put its write key, on a connection without a login",
+        severity: Stays,
+    }
 
-/// The mailbox does not exist.
-pub static MAILBOX_NOT_FOUND: Cause = Cause {
-    code: "TIM-P135",
-    name: "mailbox_not_found",
-    reason: "MailboxNotFound",
-    what: "The mailbox does not exist.",
-    why: "It was never created on this cluster, was deleted long ago, or has not reached this data centre yet.",
-    meaning: "Nothing was read or changed.",
-    remedy: "check the cluster and retry later, or ask for a new invitation",
-    severity: Severity::Stays,
-};
+    MAILBOX_NOT_FOUND = "TIM-P135" {
+        name: "mailbox_not_found",
+        reason: "MailboxNotFound",
+        what: "The mailbox does not exist.",
+        why: "It was never created on this cluster, was deleted long ago, or has not reached this data centre yet.",
+        meaning: "Nothing was read or changed.",
+        remedy: "check the cluster and retry later, or ask for a new invitation",
+        severity: Stays,
+    }
 
-/// The mailbox was deleted.
-pub static MAILBOX_DELETED: Cause = Cause {
-    code: "TIM-P136",
-    name: "mailbox_deleted",
-    reason: "MailboxDeleted",
-    what: "The mailbox was deleted.",
-    why: "Its reader deleted it, or did not fetch it for mailboxes.idle_days.",
-    meaning: "Its entries are gone, and it cannot be created again.",
-    remedy: "ask for a new invitation",
-    severity: Severity::Stays,
-};
+    MAILBOX_DELETED = "TIM-P136" {
+        name: "mailbox_deleted",
+        reason: "MailboxDeleted",
+        what: "The mailbox was deleted.",
+        why: "Its reader deleted it, or did not fetch it for mailboxes.idle_days.",
+        meaning: "Its entries are gone, and it cannot be created again.",
+        remedy: "ask for a new invitation",
+        severity: Stays,
+    }
 
-/// The mailbox is full.
-pub static MAILBOX_FULL: Cause = Cause {
-    code: "TIM-P137",
-    name: "mailbox_full",
-    reason: "MailboxFull",
-    what: "The mailbox is full.",
-    why: "It has reached mailboxes.bytes_max or mailboxes.entries_max.",
-    meaning: "The entry was not stored.",
-    remedy: "send it again after the reader has been online",
-    severity: Severity::Stays,
-};
+    MAILBOX_FULL = "TIM-P137" {
+        name: "mailbox_full",
+        reason: "MailboxFull",
+        what: "The mailbox is full.",
+        why: "It has reached mailboxes.bytes_max or mailboxes.entries_max.",
+        meaning: "The entry was not stored.",
+        remedy: "send it again after the reader has been online",
+        severity: Stays,
+    }
 
-/// The invitation has been used.
-pub static MAILBOX_INVITATION_USED: Cause = Cause {
-    code: "TIM-P138",
-    name: "mailbox_invitation_used",
-    reason: "MailboxInvitationUsed",
-    what: "The invitation has been used.",
-    why: "An invitation works once, and a client has already accepted this one.",
-    meaning: "Nothing was stored.",
-    remedy: "ask for a new invitation",
-    severity: Severity::Stays,
-};
+    MAILBOX_INVITATION_USED = "TIM-P138" {
+        name: "mailbox_invitation_used",
+        reason: "MailboxInvitationUsed",
+        what: "The invitation has been used.",
+        why: "An invitation works once, and a client has already accepted this one.",
+        meaning: "Nothing was stored.",
+        remedy: "ask for a new invitation",
+        severity: Stays,
+    }
 
-/// The invitation has expired.
-pub static MAILBOX_INVITATION_EXPIRED: Cause = Cause {
-    code: "TIM-P139",
-    name: "mailbox_invitation_expired",
-    reason: "MailboxInvitationExpired",
-    what: "The invitation has expired.",
-    why: "Nobody accepted it in time.",
-    meaning: "Nothing was stored.",
-    remedy: "ask for a new invitation",
-    severity: Severity::Stays,
-};
+    MAILBOX_INVITATION_EXPIRED = "TIM-P139" {
+        name: "mailbox_invitation_expired",
+        reason: "MailboxInvitationExpired",
+        what: "The invitation has expired.",
+        why: "Nobody accepted it in time.",
+        meaning: "Nothing was stored.",
+        remedy: "ask for a new invitation",
+        severity: Stays,
+    }
 
-/// The mailbox token is not valid.
-pub static MAILBOX_TOKEN_INVALID: Cause = Cause {
-    code: "TIM-P140",
-    name: "mailbox_token_invalid",
-    reason: "MailboxTokenInvalid",
-    what: "The mailbox token is not valid.",
-    why: "It has expired, or was issued for another mailbox or by another cluster.",
-    meaning: "The mailbox was not created.",
-    remedy: "get a new token with mailboxTokens",
-    severity: Severity::Stays,
-};
+    MAILBOX_TOKEN_INVALID = "TIM-P140" {
+        name: "mailbox_token_invalid",
+        reason: "MailboxTokenInvalid",
+        what: "The mailbox token is not valid.",
+        why: "It has expired, or was issued for another mailbox or by another cluster.",
+        meaning: "The mailbox was not created.",
+        remedy: "get a new token with mailboxTokens",
+        severity: Stays,
+    }
 
-/// The account has used its mailbox tokens for today.
-pub static MAILBOX_QUOTA: Cause = Cause {
-    code: "TIM-P141",
-    name: "mailbox_quota",
-    reason: "MailboxQuota",
-    what: "The account has used its mailbox tokens for today.",
-    why: "An account gets mailboxes.tokens_per_day tokens each day.",
-    meaning: "No token was issued. Existing mailboxes are not affected.",
-    remedy: "ask for fewer tokens, or retry after midnight UTC",
-    severity: Severity::Stays,
-};
+    MAILBOX_QUOTA = "TIM-P141" {
+        name: "mailbox_quota",
+        reason: "MailboxQuota",
+        what: "The account has used its mailbox tokens for today.",
+        why: "An account gets mailboxes.tokens_per_day tokens each day.",
+        meaning: "No token was issued. Existing mailboxes are not affected.",
+        remedy: "ask for fewer tokens, or retry after midnight UTC",
+        severity: Stays,
+    }
 
-/// An address's attachments cannot be copied to its other host.
-pub static ADDRESS_FILES_STALLED: Cause = Cause {
-    code: "TIM-P142",
-    name: "address_files_stalled",
-    reason: "AddressFilesStalled",
-    what: "An address's attachments cannot be copied to its other host.",
-    why: "The other host is unreachable, runs an older version, has no attachment store or no quota left, or a file is lost or damaged.",
-    meaning: "The files are on one host only, and a move away from that host waits.",
-    remedy: "follow the advice in the message; to move without these files, run tim network join --only on the other host",
-    severity: Severity::Stays,
-};
-
-/// Every cause of this class, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &NOT_SUPPORTED,
-    &SWITCHED_OFF,
-    &TOO_FAST,
-    &INVALID_FIELD,
-    &TOO_MANY_DEVICES,
-    &ACCOUNT_BLOCKED,
-    &FRAME_TOO_LARGE,
-    &REQUEST_TOO_SLOW,
-    &REFUSED_BY_A_RULE,
-    &NO_SUCH_OBJECT,
-    &FEATURE_LEVEL_TOO_LOW,
-    &ATTACHMENTS_DISABLED,
-    &ATTACHMENT_TOO_LARGE,
-    &ATTACHMENT_QUOTA,
-    &ATTACHMENT_PATH_INVALID,
-    &UPLOAD_INCOMPLETE,
-    &ENCRYPTION_REQUIRED,
-    &STALE_KEY_EPOCH,
-    &KEYS_CHANGED,
-    &ENCRYPTION_NOT_SET_UP,
-    &PUSH_NOT_CONFIGURED,
-    &PUSH_ADDRESS_REFUSED,
-    &ADDRESS_MOVING,
-    &FEDERATION_DISABLED,
-    &NOT_JOINED,
-    &HOSTING_REFUSED,
-    &NOT_FOR_ADDRESSES,
-    &ADDRESS_UNAVAILABLE,
-    &REFUSED_BY_HOOK,
-    &HOOK_UNAVAILABLE,
-    &STREAM_INTERRUPTED,
-    &INVITATION_INVALID,
-    &MAILBOXES_DISABLED,
-    &MAILBOX_DENIED,
-    &MAILBOX_NOT_FOUND,
-    &MAILBOX_DELETED,
-    &MAILBOX_FULL,
-    &MAILBOX_INVITATION_USED,
-    &MAILBOX_INVITATION_EXPIRED,
-    &MAILBOX_TOKEN_INVALID,
-    &MAILBOX_QUOTA,
-    &ADDRESS_FILES_STALLED,
-];
+    ADDRESS_FILES_STALLED = "TIM-P142" {
+        name: "address_files_stalled",
+        reason: "AddressFilesStalled",
+        what: "An address's attachments cannot be copied to its other host.",
+        why: "The other host is unreachable, runs an older version, has no attachment store or no quota left, or a file is lost or damaged.",
+        meaning: "The files are on one host only, and a move away from that host waits.",
+        remedy: "follow the advice in the message; to move without these files, run tim network join --only on the other host",
+        severity: Stays,
+    }
+}

@@ -1,501 +1,385 @@
 //! Class S: databases.
 
-use crate::{Cause, Severity};
+use crate::cause::causes;
 
-/// A DSN has an unknown scheme.
-pub static UNKNOWN_SCHEME: Cause = Cause {
-    code: "TIM-S101",
-    name: "unknown_database_scheme",
-    reason: "UnknownDatabaseScheme",
-    what: "A DSN has an unknown scheme.",
-    why: "The supported schemes are sqlite, postgres, postgresql, mysql and mariadb.",
-    meaning: "Nothing was changed. The error persists until the DSN is corrected.",
-    remedy: "correct the DSN in its Secret",
-    severity: Severity::Stays,
-};
+causes! {
+    UNKNOWN_SCHEME = "TIM-S101" {
+        name: "unknown_database_scheme",
+        reason: "UnknownDatabaseScheme",
+        what: "A DSN has an unknown scheme.",
+        why: "The supported schemes are sqlite, postgres, postgresql, mysql and mariadb.",
+        meaning: "Nothing was changed. The error persists until the DSN is corrected.",
+        remedy: "correct the DSN in its Secret",
+        severity: Stays,
+    }
 
-/// A DSN Secret, or the key within it, does not exist.
-pub static SECRET_MISSING: Cause = Cause {
-    code: "TIM-S102",
-    name: "database_secret_missing",
-    reason: "DatabaseSecretMissing",
-    what: "A DSN Secret, or the key within it, does not exist.",
-    why: "The Secret has not been applied, or its name or key is different.",
-    meaning: "The cluster starts as soon as the Secret is available. No data is lost.",
-    remedy: "apply the Secret with the name and key given in databases[].dsnSecretRef",
-    severity: Severity::Retried,
-};
+    SECRET_MISSING = "TIM-S102" {
+        name: "database_secret_missing",
+        reason: "DatabaseSecretMissing",
+        what: "A DSN Secret, or the key within it, does not exist.",
+        why: "The Secret has not been applied, or its name or key is different.",
+        meaning: "The cluster starts as soon as the Secret is available. No data is lost.",
+        remedy: "apply the Secret with the name and key given in databases[].dsnSecretRef",
+        severity: Retried,
+    }
 
-/// A database is unreachable.
-pub static UNREACHABLE: Cause = Cause {
-    code: "TIM-S103",
-    name: "storage_unavailable",
-    reason: "DatabaseUnreachable",
-    what: "A database is unreachable.",
-    why: "It is down or at its connection limit, the network is blocking connections, the address is wrong, or TLS verification failed.",
-    meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost, and other databases are unaffected.",
-    remedy: "check that the database is running and accepts connections from the nodes",
-    severity: Severity::Retried,
-};
+    UNREACHABLE = "TIM-S103" {
+        name: "storage_unavailable",
+        reason: "DatabaseUnreachable",
+        what: "A database is unreachable.",
+        why: "It is down or at its connection limit, the network is blocking connections, the address is wrong, or TLS verification failed.",
+        meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost, and other databases are unaffected.",
+        remedy: "check that the database is running and accepts connections from the nodes",
+        severity: Retried,
+    }
 
-/// A database denied access.
-pub static ACCESS_DENIED: Cause = Cause {
-    code: "TIM-S104",
-    name: "database_access_denied",
-    reason: "DatabaseAccessDenied",
-    what: "A database denied access.",
-    why: "The user or password in the DSN is wrong, the user lacks privileges, or the server blocks the node's host.",
-    meaning: "Nothing was changed. The node keeps retrying.",
-    remedy: "correct the user and password in the Secret, or grant the missing privileges",
-    severity: Severity::Retried,
-};
+    ACCESS_DENIED = "TIM-S104" {
+        name: "database_access_denied",
+        reason: "DatabaseAccessDenied",
+        what: "A database denied access.",
+        why: "The user or password in the DSN is wrong, the user lacks privileges, or the server blocks the node's host.",
+        meaning: "Nothing was changed. The node keeps retrying.",
+        remedy: "correct the user and password in the Secret, or grant the missing privileges",
+        severity: Retried,
+    }
 
-/// A database belongs to another cluster.
-pub static FOREIGN_CLUSTER: Cause = Cause {
-    code: "TIM-S105",
-    name: "database_of_other_cluster",
-    reason: "DatabaseOfOtherCluster",
-    what: "A database belongs to another cluster.",
-    why: "It was bound to a different clusterId on first use.",
-    meaning: "The node does not use or modify the database.",
-    remedy: "use a separate database for this cluster, or set clusterId to the one the database is bound to",
-    severity: Severity::Stays,
-};
+    FOREIGN_CLUSTER = "TIM-S105" {
+        name: "database_of_other_cluster",
+        reason: "DatabaseOfOtherCluster",
+        what: "A database belongs to another cluster.",
+        why: "It was bound to a different clusterId on first use.",
+        meaning: "The node does not use or modify the database.",
+        remedy: "use a separate database for this cluster, or set clusterId to the one the database is bound to",
+        severity: Stays,
+    }
 
-/// A database schema is too new for this node.
-pub static SCHEMA_TOO_NEW: Cause = Cause {
-    code: "TIM-S106",
-    name: "database_schema_too_new",
-    reason: "DatabaseSchemaTooNew",
-    what: "A database schema is too new for this node.",
-    why: "Newer nodes migrated it or raised the cluster's feature level.",
-    meaning: "This node does not use or modify the database.",
-    remedy: "upgrade this node to the version that the rest of the cluster runs",
-    severity: Severity::Stays,
-};
+    SCHEMA_TOO_NEW = "TIM-S106" {
+        name: "database_schema_too_new",
+        reason: "DatabaseSchemaTooNew",
+        what: "A database schema is too new for this node.",
+        why: "Newer nodes migrated it or raised the cluster's feature level.",
+        meaning: "This node does not use or modify the database.",
+        remedy: "upgrade this node to the version that the rest of the cluster runs",
+        severity: Stays,
+    }
 
-/// A database is out of space.
-pub static DISK_FULL: Cause = Cause {
-    code: "TIM-S107",
-    name: "database_disk_full",
-    reason: "DatabaseDiskFull",
-    what: "A database is out of space.",
-    why: "The volume or the tablespace is full.",
-    meaning: "Writes fail until space is available; reads continue. No acknowledged message is lost.",
-    remedy: "raise spec.storage.size, or free space on the database server",
-    severity: Severity::Retried,
-};
+    DISK_FULL = "TIM-S107" {
+        name: "database_disk_full",
+        reason: "DatabaseDiskFull",
+        what: "A database is out of space.",
+        why: "The volume or the tablespace is full.",
+        meaning: "Writes fail until space is available; reads continue. No acknowledged message is lost.",
+        remedy: "raise spec.storage.size, or free space on the database server",
+        severity: Retried,
+    }
 
-/// A database is encrypted with a different storage key.
-pub static WRONG_STORAGE_KEY: Cause = Cause {
-    code: "TIM-S108",
-    name: "wrong_storage_key",
-    reason: "WrongStorageKey",
-    what: "A database is encrypted with a different storage key.",
-    why: "The storage key Secret was replaced, or belongs to another cluster.",
-    meaning: "Nothing was changed. The data is unreadable without the original key.",
-    remedy: "restore the Secret that holds the storage key",
-    severity: Severity::Stays,
-};
+    WRONG_STORAGE_KEY = "TIM-S108" {
+        name: "wrong_storage_key",
+        reason: "WrongStorageKey",
+        what: "A database is encrypted with a different storage key.",
+        why: "The storage key Secret was replaced, or belongs to another cluster.",
+        meaning: "Nothing was changed. The data is unreadable without the original key.",
+        remedy: "restore the Secret that holds the storage key",
+        severity: Stays,
+    }
 
-/// A database request timed out.
-pub static TIMEOUT: Cause = Cause {
-    code: "TIM-S109",
-    name: "storage_timeout",
-    reason: "DatabaseTimeout",
-    what: "A database request timed out.",
-    why: "The database is overloaded, or the request is waiting for a lock.",
-    meaning: "The node determines whether the write committed before it responds to the sender.",
-    remedy: "check the database's load and locks",
-    severity: Severity::Retried,
-};
+    TIMEOUT = "TIM-S109" {
+        name: "storage_timeout",
+        reason: "DatabaseTimeout",
+        what: "A database request timed out.",
+        why: "The database is overloaded, or the request is waiting for a lock.",
+        meaning: "The node determines whether the write committed before it responds to the sender.",
+        remedy: "check the database's load and locks",
+        severity: Retried,
+    }
 
-/// A DSN is invalid.
-pub static MALFORMED_DSN: Cause = Cause {
-    code: "TIM-S110",
-    name: "database_dsn_malformed",
-    reason: "DatabaseDsnMalformed",
-    what: "A DSN is invalid.",
-    why: "The scheme is supported, but the file, host, port or database name is missing or malformed, or a parameter is not supported.",
-    meaning: "Nothing was changed. The error persists until the DSN is corrected.",
-    remedy: "use sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE",
-    severity: Severity::Stays,
-};
+    MALFORMED_DSN = "TIM-S110" {
+        name: "database_dsn_malformed",
+        reason: "DatabaseDsnMalformed",
+        what: "A DSN is invalid.",
+        why: "The scheme is supported, but the file, host, port or database name is missing or malformed, or a parameter is not supported.",
+        meaning: "Nothing was changed. The error persists until the DSN is corrected.",
+        remedy: "use sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE",
+        severity: Stays,
+    }
 
-/// The partition map refers to a database that is not configured.
-pub static UNKNOWN_DATABASE: Cause = Cause {
-    code: "TIM-S111",
-    name: "database_not_configured",
-    reason: "DatabaseNotConfigured",
-    what: "The partition map refers to a database that is not configured.",
-    why: "Its entry or Secret was removed, or has not reached this node yet.",
-    meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost.",
-    remedy: "add the database and its DSN back to the configuration",
-    severity: Severity::Retried,
-};
+    UNKNOWN_DATABASE = "TIM-S111" {
+        name: "database_not_configured",
+        reason: "DatabaseNotConfigured",
+        what: "The partition map refers to a database that is not configured.",
+        why: "Its entry or Secret was removed, or has not reached this node yet.",
+        meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost.",
+        remedy: "add the database and its DSN back to the configuration",
+        severity: Retried,
+    }
 
-/// The outcome of a commit is unknown.
-pub static COMMIT_IN_DOUBT: Cause = Cause {
-    code: "TIM-S112",
-    name: "database_commit_in_doubt",
-    reason: "DatabaseCommitInDoubt",
-    what: "The outcome of a commit is unknown.",
-    why: "The database connection was lost during the commit.",
-    meaning: "The node checks which messages were stored before it responds to their senders. None are lost or duplicated.",
-    remedy: "if this recurs, check the database and the network",
-    severity: Severity::Retried,
-};
+    COMMIT_IN_DOUBT = "TIM-S112" {
+        name: "database_commit_in_doubt",
+        reason: "DatabaseCommitInDoubt",
+        what: "The outcome of a commit is unknown.",
+        why: "The database connection was lost during the commit.",
+        meaning: "The node checks which messages were stored before it responds to their senders. None are lost or duplicated.",
+        remedy: "if this recurs, check the database and the network",
+        severity: Retried,
+    }
 
-/// Two DSNs point to the same database.
-pub static DATABASE_TWICE: Cause = Cause {
-    code: "TIM-S113",
-    name: "database_used_twice",
-    reason: "DatabaseUsedTwice",
-    what: "Two DSNs point to the same database.",
-    why: "A database is bound to its name on first use, and the spec now lists it under a different name.",
-    meaning: "Nothing was changed. The database is not used under the second name.",
-    remedy: "use a separate database for each entry in databases",
-    severity: Severity::Stays,
-};
+    DATABASE_TWICE = "TIM-S113" {
+        name: "database_used_twice",
+        reason: "DatabaseUsedTwice",
+        what: "Two DSNs point to the same database.",
+        why: "A database is bound to its name on first use, and the spec now lists it under a different name.",
+        meaning: "Nothing was changed. The database is not used under the second name.",
+        remedy: "use a separate database for each entry in databases",
+        severity: Stays,
+    }
 
-/// A database row is corrupt.
-pub static DAMAGED_ROW: Cause = Cause {
-    code: "TIM-S114",
-    name: "database_row_damaged",
-    reason: "DatabaseRowDamaged",
-    what: "A database row is corrupt.",
-    why: "It cannot be decrypted with the storage key, or it is stored in the wrong place.",
-    meaning: "The row is not used; nothing was changed.",
-    remedy: "restore the database from a backup, or check whether another application writes to it",
-    severity: Severity::Stays,
-};
+    DAMAGED_ROW = "TIM-S114" {
+        name: "database_row_damaged",
+        reason: "DatabaseRowDamaged",
+        what: "A database row is corrupt.",
+        why: "It cannot be decrypted with the storage key, or it is stored in the wrong place.",
+        meaning: "The row is not used; nothing was changed.",
+        remedy: "restore the database from a backup, or check whether another application writes to it",
+        severity: Stays,
+    }
 
-/// A slot range's fence (its ownership record in the database) does not match a node's partition map.
-pub static FENCE_REFUSED: Cause = Cause {
-    code: "TIM-S115",
-    name: "fence_refused",
-    reason: "FenceRefused",
-    what: "A slot range's fence (its ownership record in the database) does not match a node's partition map.",
-    why: "The range has moved or is about to move, and the node's map is stale.",
-    meaning: "Nothing was changed. The node loads the newer map and retries.",
-    remedy: "if this persists, check the running repartition",
-    severity: Severity::Retried,
-};
+    FENCE_REFUSED = "TIM-S115" {
+        name: "fence_refused",
+        reason: "FenceRefused",
+        what: "A slot range's fence (its ownership record in the database) does not match a node's partition map.",
+        why: "The range has moved or is about to move, and the node's map is stale.",
+        meaning: "Nothing was changed. The node loads the newer map and retries.",
+        remedy: "if this persists, check the running repartition",
+        severity: Retried,
+    }
 
-/// A database rejected a statement.
-pub static ENGINE: Cause = Cause {
-    code: "TIM-S116",
-    name: "database_error",
-    reason: "DatabaseError",
-    what: "A database rejected a statement.",
-    why: "The error message quotes the database's reason.",
-    meaning: "The transaction was rolled back and will be retried. No acknowledged message is lost.",
-    remedy: "check the database log",
-    severity: Severity::Retried,
-};
+    ENGINE = "TIM-S116" {
+        name: "database_error",
+        reason: "DatabaseError",
+        what: "A database rejected a statement.",
+        why: "The error message quotes the database's reason.",
+        meaning: "The transaction was rolled back and will be retried. No acknowledged message is lost.",
+        remedy: "check the database log",
+        severity: Retried,
+    }
 
-/// A value is too large to store.
-pub static TOO_LARGE: Cause = Cause {
-    code: "TIM-S117",
-    name: "row_too_large",
-    reason: "RowTooLarge",
-    what: "A value is too large to store.",
-    why: "A message body or profile exceeds the size that all supported database engines can store.",
-    meaning: "Nothing was changed.",
-    remedy: "store large content elsewhere and send a link",
-    severity: Severity::Stays,
-};
+    TOO_LARGE = "TIM-S117" {
+        name: "row_too_large",
+        reason: "RowTooLarge",
+        what: "A value is too large to store.",
+        why: "A message body or profile exceeds the size that all supported database engines can store.",
+        meaning: "Nothing was changed.",
+        remedy: "store large content elsewhere and send a link",
+        severity: Stays,
+    }
 
-/// The account ID settings do not match the accounts in a database.
-pub static OTHER_ACCOUNT_IDS: Cause = Cause {
-    code: "TIM-S118",
-    name: "other_account_ids",
-    reason: "OtherAccountIds",
-    what: "The account ID settings do not match the accounts in a database.",
-    why: "accounts.ids, accounts.salt, accounts.seed or accounts.mask_seed was changed after the first account was created.",
-    meaning: "The node does not use or modify the database, because login names would no longer resolve to their accounts.",
-    remedy: "restore the previous value; changing these settings requires empty databases",
-    severity: Severity::Stays,
-};
+    OTHER_ACCOUNT_IDS = "TIM-S118" {
+        name: "other_account_ids",
+        reason: "OtherAccountIds",
+        what: "The account ID settings do not match the accounts in a database.",
+        why: "accounts.ids, accounts.salt, accounts.seed or accounts.mask_seed was changed after the first account was created.",
+        meaning: "The node does not use or modify the database, because login names would no longer resolve to their accounts.",
+        remedy: "restore the previous value; changing these settings requires empty databases",
+        severity: Stays,
+    }
 
-/// A database is read-only.
-pub static READ_ONLY: Cause = Cause {
-    code: "TIM-S119",
-    name: "database_read_only",
-    reason: "DatabaseReadOnly",
-    what: "A database is read-only.",
-    why: "The DSN leads to a standby or replica, a failover is in progress, or the server is in read-only mode.",
-    meaning: "The node closes its connections and reconnects until it reaches a server that accepts writes. Other databases are unaffected.",
-    remedy: "complete the failover, or point the DSN at the primary",
-    severity: Severity::Retried,
-};
+    READ_ONLY = "TIM-S119" {
+        name: "database_read_only",
+        reason: "DatabaseReadOnly",
+        what: "A database is read-only.",
+        why: "The DSN leads to a standby or replica, a failover is in progress, or the server is in read-only mode.",
+        meaning: "The node closes its connections and reconnects until it reaches a server that accepts writes. Other databases are unaffected.",
+        remedy: "complete the failover, or point the DSN at the primary",
+        severity: Retried,
+    }
 
-/// A row has a format that this version does not know.
-pub static ROW_TOO_NEW: Cause = Cause {
-    code: "TIM-S120",
-    name: "database_row_too_new",
-    reason: "DatabaseRowTooNew",
-    what: "A database row was written by a newer version.",
-    why: "Its format or entry kind is unknown to this node.",
-    meaning: "The row is left unchanged. Delivery and history skip such an entry; other operations that need the row fail.",
-    remedy: "upgrade this node to the version that wrote the row",
-    severity: Severity::Stays,
-};
+    ROW_TOO_NEW = "TIM-S120" {
+        name: "database_row_too_new",
+        reason: "DatabaseRowTooNew",
+        what: "A database row was written by a newer version.",
+        why: "Its format or entry kind is unknown to this node.",
+        meaning: "The row is left unchanged. Delivery and history skip such an entry; other operations that need the row fail.",
+        remedy: "upgrade this node to the version that wrote the row",
+        severity: Stays,
+    }
 
-/// A database was removed from the configuration while the cluster needs it.
-pub static DATABASE_IN_USE: Cause = Cause {
-    code: "TIM-S121",
-    name: "database_in_use",
-    reason: "DatabaseInUse",
-    what: "A database that is still in use cannot be removed.",
-    why: "It holds a slot range, or is the source or target of an unfinished repartition.",
-    meaning: "Nodes keep using it and close it once it is unused. A standalone node that restarts without it cannot serve its slots.",
-    remedy: "move its ranges with tim move and let repartitions finish, or add the database back",
-    severity: Severity::Stays,
-};
+    DATABASE_IN_USE = "TIM-S121" {
+        name: "database_in_use",
+        reason: "DatabaseInUse",
+        what: "A database that is still in use cannot be removed.",
+        why: "It holds a slot range, or is the source or target of an unfinished repartition.",
+        meaning: "Nodes keep using it and close it once it is unused. A standalone node that restarts without it cannot serve its slots.",
+        remedy: "move its ranges with tim move and let repartitions finish, or add the database back",
+        severity: Stays,
+    }
 
-/// The attachment store has failed.
-pub static ATTACHMENT_STORE: Cause = Cause {
-    code: "TIM-S122",
-    name: "attachment_store_failed",
-    reason: "AttachmentStoreFailed",
-    what: "The attachment store has failed.",
-    why: "The directory or bucket is missing, full or unreachable, the credentials are unreadable or were refused, or a file is missing or damaged.",
-    meaning: "Uploads or downloads fail. Messages are not affected, and deletions are retried.",
-    remedy: "read the reason in the node's log, and check the attachments section of the configuration",
-    severity: Severity::Stays,
-};
+    ATTACHMENT_STORE = "TIM-S122" {
+        name: "attachment_store_failed",
+        reason: "AttachmentStoreFailed",
+        what: "The attachment store has failed.",
+        why: "The directory or bucket is missing, full or unreachable, the credentials are unreadable or were refused, or a file is missing or damaged.",
+        meaning: "Uploads or downloads fail. Messages are not affected, and deletions are retried.",
+        remedy: "read the reason in the node's log, and check the attachments section of the configuration",
+        severity: Stays,
+    }
 
-/// The storage key file lacks a key that the cluster uses.
-pub static KEY_RING_INCOMPLETE: Cause = Cause {
-    code: "TIM-S123",
-    name: "storage_key_ring_incomplete",
-    reason: "StorageKeyRingIncomplete",
-    what: "The storage key file lacks a key that the cluster uses.",
-    why: "A rotation has not reached this node's file yet, the file comes from an older backup, a line was changed or removed, or the key was retired too early.",
-    meaning: "Nothing was changed. A running node keeps the keys that it has loaded. A node without the key does not use the database.",
-    remedy: "restore the complete storage.key, with its lines in their original order, or lower trust.retired_storage_keys",
-    severity: Severity::Stays,
-};
+    KEY_RING_INCOMPLETE = "TIM-S123" {
+        name: "storage_key_ring_incomplete",
+        reason: "StorageKeyRingIncomplete",
+        what: "The storage key file lacks a key that the cluster uses.",
+        why: "A rotation has not reached this node's file yet, the file comes from an older backup, a line was changed or removed, or the key was retired too early.",
+        meaning: "Nothing was changed. A running node keeps the keys that it has loaded. A node without the key does not use the database.",
+        remedy: "restore the complete storage.key, with its lines in their original order, or lower trust.retired_storage_keys",
+        severity: Stays,
+    }
 
-/// Commits are waiting on the database server.
-pub static COMMIT_STALLED: Cause = Cause {
-    code: "TIM-S124",
-    name: "commit_stalled",
-    reason: "CommitStalled",
-    what: "Commits are waiting on the database server.",
-    why: "A required synchronous standby is missing, or the disk has stalled.",
-    meaning: "Messages for its slots fail, and reads continue. Waiting commits count against storage.connections_max, and complete when the wait ends.",
-    remedy: "restore the standby or the disk, or change the server's synchronous replication settings; do not cancel the waiting sessions",
-    severity: Severity::Retried,
-};
+    COMMIT_STALLED = "TIM-S124" {
+        name: "commit_stalled",
+        reason: "CommitStalled",
+        what: "Commits are waiting on the database server.",
+        why: "A required synchronous standby is missing, or the disk has stalled.",
+        meaning: "Messages for its slots fail, and reads continue. Waiting commits count against storage.connections_max, and complete when the wait ends.",
+        remedy: "restore the standby or the disk, or change the server's synchronous replication settings; do not cancel the waiting sessions",
+        severity: Retried,
+    }
 
-/// The database server is not supported.
-pub static UNSUPPORTED_SERVER: Cause = Cause {
-    code: "TIM-S125",
-    name: "unsupported_database_server",
-    reason: "UnsupportedDatabaseServer",
-    what: "The database server is not supported.",
-    why: "It speaks the protocol of PostgreSQL or MySQL, but its locks or isolation cannot protect a partition.",
-    meaning: "Nothing was changed. The database is not used.",
-    remedy: "use PostgreSQL, MySQL or MariaDB with a single writer, and add databases to grow",
-    severity: Severity::Stays,
-};
+    UNSUPPORTED_SERVER = "TIM-S125" {
+        name: "unsupported_database_server",
+        reason: "UnsupportedDatabaseServer",
+        what: "The database server is not supported.",
+        why: "It speaks the protocol of PostgreSQL or MySQL, but its locks or isolation cannot protect a partition.",
+        meaning: "Nothing was changed. The database is not used.",
+        remedy: "use PostgreSQL, MySQL or MariaDB with a single writer, and add databases to grow",
+        severity: Stays,
+    }
 
-/// The backup request is invalid.
-pub static BACKUP_REQUEST_INVALID: Cause = Cause {
-    code: "TIM-S150",
-    name: "backup_request_invalid",
-    reason: "BackupRequestInvalid",
-    what: "The backup request is invalid.",
-    why: "The node has no [backup] section, or the name or place of the backup is malformed.",
-    meaning: "Nothing was changed.",
-    remedy: "configure backup.directory or backup.s3, and use a name of letters, digits, hyphens, underscores and dots",
-    severity: Severity::Stays,
-};
+    BACKUP_REQUEST_INVALID = "TIM-S150" {
+        name: "backup_request_invalid",
+        reason: "BackupRequestInvalid",
+        what: "The backup request is invalid.",
+        why: "The node has no [backup] section, or the name or place of the backup is malformed.",
+        meaning: "Nothing was changed.",
+        remedy: "configure backup.directory or backup.s3, and use a name of letters, digits, hyphens, underscores and dots",
+        severity: Stays,
+    }
 
-/// The place of the backup is in use.
-pub static BACKUP_PLACE_IN_USE: Cause = Cause {
-    code: "TIM-S151",
-    name: "backup_place_in_use",
-    reason: "BackupPlaceInUse",
-    what: "The place of the backup is in use.",
-    why: "It holds a complete backup, or files that are not part of a backup.",
-    meaning: "Nothing was overwritten or deleted.",
-    remedy: "choose another name or an empty place",
-    severity: Severity::Stays,
-};
+    BACKUP_PLACE_IN_USE = "TIM-S151" {
+        name: "backup_place_in_use",
+        reason: "BackupPlaceInUse",
+        what: "The place of the backup is in use.",
+        why: "It holds a complete backup, or files that are not part of a backup.",
+        meaning: "Nothing was overwritten or deleted.",
+        remedy: "choose another name or an empty place",
+        severity: Stays,
+    }
 
-/// The directory or bucket of the backup failed.
-pub static BACKUP_STORE: Cause = Cause {
-    code: "TIM-S152",
-    name: "backup_store_failed",
-    reason: "BackupStoreFailed",
-    what: "The directory or bucket of the backup failed.",
-    why: "It is unreachable or full, or it refused the request.",
-    meaning: "The operation stopped. An incomplete backup has no manifest and cannot be restored.",
-    remedy: "check the path or the S3 settings, the permissions and the free space, then retry",
-    severity: Severity::Retried,
-};
+    BACKUP_STORE = "TIM-S152" {
+        name: "backup_store_failed",
+        reason: "BackupStoreFailed",
+        what: "The directory or bucket of the backup failed.",
+        why: "It is unreachable or full, or it refused the request.",
+        meaning: "The operation stopped. An incomplete backup has no manifest and cannot be restored.",
+        remedy: "check the path or the S3 settings, the permissions and the free space, then retry",
+        severity: Retried,
+    }
 
-/// The node is busy with another backup.
-pub static BACKUP_BUSY: Cause = Cause {
-    code: "TIM-S153",
-    name: "backup_busy",
-    reason: "BackupBusy",
-    what: "The node is busy with another backup.",
-    why: "A node takes one backup at a time, and does not start one that it is deleting.",
-    meaning: "Nothing was changed.",
-    remedy: "retry when the other operation has finished",
-    severity: Severity::Retried,
-};
+    BACKUP_BUSY = "TIM-S153" {
+        name: "backup_busy",
+        reason: "BackupBusy",
+        what: "The node is busy with another backup.",
+        why: "A node takes one backup at a time, and does not start one that it is deleting.",
+        meaning: "Nothing was changed.",
+        remedy: "retry when the other operation has finished",
+        severity: Retried,
+    }
 
-/// The backup is damaged.
-pub static BACKUP_DAMAGED: Cause = Cause {
-    code: "TIM-S154",
-    name: "backup_damaged",
-    reason: "BackupDamaged",
-    what: "The backup is damaged.",
-    why: "One of its files is missing, truncated or modified.",
-    meaning: "It cannot be restored. A restore checks the whole backup before it writes anything.",
-    remedy: "copy the backup again from its original place, or use another backup",
-    severity: Severity::Stays,
-};
+    BACKUP_DAMAGED = "TIM-S154" {
+        name: "backup_damaged",
+        reason: "BackupDamaged",
+        what: "The backup is damaged.",
+        why: "One of its files is missing, truncated or modified.",
+        meaning: "It cannot be restored. A restore checks the whole backup before it writes anything.",
+        remedy: "copy the backup again from its original place, or use another backup",
+        severity: Stays,
+    }
 
-/// The storage key does not open the backup.
-pub static BACKUP_KEY_MISSING: Cause = Cause {
-    code: "TIM-S155",
-    name: "backup_key_missing",
-    reason: "BackupKeyMissing",
-    what: "The storage key does not open the backup.",
-    why: "The key file belongs to another cluster, predates a rotation, or has the needed key retired.",
-    meaning: "Nothing was changed.",
-    remedy: "use the latest storage.key of the cluster that was backed up, and lower trust.retired_storage_keys if it is set",
-    severity: Severity::Stays,
-};
+    BACKUP_KEY_MISSING = "TIM-S155" {
+        name: "backup_key_missing",
+        reason: "BackupKeyMissing",
+        what: "The storage key does not open the backup.",
+        why: "The key file belongs to another cluster, predates a rotation, or has the needed key retired.",
+        meaning: "Nothing was changed.",
+        remedy: "use the latest storage.key of the cluster that was backed up, and lower trust.retired_storage_keys if it is set",
+        severity: Stays,
+    }
 
-/// The backup does not fit this version or configuration.
-pub static BACKUP_INCOMPATIBLE: Cause = Cause {
-    code: "TIM-S156",
-    name: "backup_incompatible",
-    reason: "BackupIncompatible",
-    what: "The backup does not fit this version or configuration.",
-    why: "It needs another version, other account ID settings, an attachment store, or the original data centre or federation identity.",
-    meaning: "Nothing was changed.",
-    remedy: "use the version and the settings of the cluster that was backed up",
-    severity: Severity::Stays,
-};
+    BACKUP_INCOMPATIBLE = "TIM-S156" {
+        name: "backup_incompatible",
+        reason: "BackupIncompatible",
+        what: "The backup does not fit this version or configuration.",
+        why: "It needs another version, other account ID settings, an attachment store, or the original data centre or federation identity.",
+        meaning: "Nothing was changed.",
+        remedy: "use the version and the settings of the cluster that was backed up",
+        severity: Stays,
+    }
 
-/// A database to restore into is not empty.
-pub static RESTORE_TARGET_NOT_EMPTY: Cause = Cause {
-    code: "TIM-S157",
-    name: "restore_target_not_empty",
-    reason: "RestoreTargetNotEmpty",
-    what: "A database to restore into is not empty.",
-    why: "A cluster has already used it.",
-    meaning: "Nothing was overwritten.",
-    remedy: "restore into new, empty databases before any node starts",
-    severity: Severity::Stays,
-};
+    RESTORE_TARGET_NOT_EMPTY = "TIM-S157" {
+        name: "restore_target_not_empty",
+        reason: "RestoreTargetNotEmpty",
+        what: "A database to restore into is not empty.",
+        why: "A cluster has already used it.",
+        meaning: "Nothing was overwritten.",
+        remedy: "restore into new, empty databases before any node starts",
+        severity: Stays,
+    }
 
-/// A database holds an unfinished restore.
-pub static RESTORE_UNFINISHED: Cause = Cause {
-    code: "TIM-S158",
-    name: "restore_unfinished",
-    reason: "RestoreUnfinished",
-    what: "A database holds an unfinished restore.",
-    why: "The restore is still running, or was interrupted.",
-    meaning: "Nodes do not serve from the database until a restore completes.",
-    remedy: "wait for the restore, or run it again; to abandon it, drop and recreate the databases",
-    severity: Severity::Stays,
-};
+    RESTORE_UNFINISHED = "TIM-S158" {
+        name: "restore_unfinished",
+        reason: "RestoreUnfinished",
+        what: "A database holds an unfinished restore.",
+        why: "The restore is still running, or was interrupted.",
+        meaning: "Nodes do not serve from the database until a restore completes.",
+        remedy: "wait for the restore, or run it again; to abandon it, drop and recreate the databases",
+        severity: Stays,
+    }
 
-/// There is no complete backup at this place.
-pub static BACKUP_NOT_FOUND: Cause = Cause {
-    code: "TIM-S159",
-    name: "backup_not_found",
-    reason: "BackupNotFound",
-    what: "There is no complete backup at this place.",
-    why: "The place is wrong, or the backup is still running, was interrupted or was deleted.",
-    meaning: "Nothing was changed.",
-    remedy: "specify the directory or prefix that contains manifest.jsonl",
-    severity: Severity::Stays,
-};
+    BACKUP_NOT_FOUND = "TIM-S159" {
+        name: "backup_not_found",
+        reason: "BackupNotFound",
+        what: "There is no complete backup at this place.",
+        why: "The place is wrong, or the backup is still running, was interrupted or was deleted.",
+        meaning: "Nothing was changed.",
+        remedy: "specify the directory or prefix that contains manifest.jsonl",
+        severity: Stays,
+    }
 
-/// The backup could not take a consistent snapshot.
-pub static BACKUP_NO_SNAPSHOT: Cause = Cause {
-    code: "TIM-S160",
-    name: "backup_no_snapshot",
-    reason: "BackupNoSnapshot",
-    what: "The backup could not take a consistent snapshot.",
-    why: "A database that holds a range is unreachable, or did not pause its writes in time.",
-    meaning: "No backup was written. Chat is unaffected.",
-    remedy: "check the databases with tim status, then retry",
-    severity: Severity::Retried,
-};
+    BACKUP_NO_SNAPSHOT = "TIM-S160" {
+        name: "backup_no_snapshot",
+        reason: "BackupNoSnapshot",
+        what: "The backup could not take a consistent snapshot.",
+        why: "A database that holds a range is unreachable, or did not pause its writes in time.",
+        meaning: "No backup was written. Chat is unaffected.",
+        remedy: "check the databases with tim status, then retry",
+        severity: Retried,
+    }
 
-/// The restore did not complete.
-pub static RESTORE_FAILED: Cause = Cause {
-    code: "TIM-S161",
-    name: "restore_failed",
-    reason: "RestoreFailed",
-    what: "The restore did not complete.",
-    why: "The rows read back differ from the backup, or another process took over the restore.",
-    meaning: "Nodes do not serve from the databases until a restore completes.",
-    remedy: "check that nothing else writes to the databases, then run the restore again",
-    severity: Severity::Stays,
-};
+    RESTORE_FAILED = "TIM-S161" {
+        name: "restore_failed",
+        reason: "RestoreFailed",
+        what: "The restore did not complete.",
+        why: "The rows read back differ from the backup, or another process took over the restore.",
+        meaning: "Nodes do not serve from the databases until a restore completes.",
+        remedy: "check that nothing else writes to the databases, then run the restore again",
+        severity: Stays,
+    }
 
-/// A backup, verification or restore was interrupted.
-pub static BACKUP_INTERRUPTED: Cause = Cause {
-    code: "TIM-S162",
-    name: "backup_interrupted",
-    reason: "BackupInterrupted",
-    what: "A backup, verification or restore was interrupted.",
-    why: "The process received SIGTERM or SIGINT.",
-    meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
-    remedy: "run the command again",
-    severity: Severity::Retried,
-};
-
-/// Every cause of this class, by number.
-pub(crate) static ALL: &[&Cause] = &[
-    &UNKNOWN_SCHEME,
-    &SECRET_MISSING,
-    &UNREACHABLE,
-    &ACCESS_DENIED,
-    &FOREIGN_CLUSTER,
-    &SCHEMA_TOO_NEW,
-    &DISK_FULL,
-    &WRONG_STORAGE_KEY,
-    &TIMEOUT,
-    &MALFORMED_DSN,
-    &UNKNOWN_DATABASE,
-    &COMMIT_IN_DOUBT,
-    &DATABASE_TWICE,
-    &DAMAGED_ROW,
-    &FENCE_REFUSED,
-    &ENGINE,
-    &TOO_LARGE,
-    &OTHER_ACCOUNT_IDS,
-    &READ_ONLY,
-    &ROW_TOO_NEW,
-    &DATABASE_IN_USE,
-    &ATTACHMENT_STORE,
-    &KEY_RING_INCOMPLETE,
-    &COMMIT_STALLED,
-    &UNSUPPORTED_SERVER,
-    &BACKUP_REQUEST_INVALID,
-    &BACKUP_PLACE_IN_USE,
-    &BACKUP_STORE,
-    &BACKUP_BUSY,
-    &BACKUP_DAMAGED,
-    &BACKUP_KEY_MISSING,
-    &BACKUP_INCOMPATIBLE,
-    &RESTORE_TARGET_NOT_EMPTY,
-    &RESTORE_UNFINISHED,
-    &BACKUP_NOT_FOUND,
-    &BACKUP_NO_SNAPSHOT,
-    &RESTORE_FAILED,
-    &BACKUP_INTERRUPTED,
-];
+    BACKUP_INTERRUPTED = "TIM-S162" {
+        name: "backup_interrupted",
+        reason: "BackupInterrupted",
+        what: "A backup, verification or restore was interrupted.",
+        why: "The process received SIGTERM or SIGINT.",
+        meaning: "An incomplete backup cannot be restored, and an incomplete restore is not served.",
+        remedy: "run the command again",
+        severity: Retried,
+    }
+}
