@@ -1,25 +1,7 @@
-//! Spans and metrics of the node's backups and restores. `SPANS` and `METRICS` list them.
+//! Metrics of the node's backups and restores. `METRICS` lists them.
 
 use super::attributes::*;
-use super::{Metric, MetricKind, SpanName, Stability};
-
-/// `tim.backup`
-pub static BACKUP_CREATE: SpanName = SpanName {
-    name: "tim.backup",
-    kind: "INTERNAL",
-    description: "one attempt at a backup, from the snapshot to the manifest; root span",
-    attributes: &[&ERROR_TYPE],
-    stability: Stability::Development,
-};
-
-/// `tim.restore`
-pub static BACKUP_RESTORE: SpanName = SpanName {
-    name: "tim.restore",
-    kind: "INTERNAL",
-    description: "one run of `tim-node restore`; root span",
-    attributes: &[&ERROR_TYPE],
-    stability: Stability::Development,
-};
+use super::{Metric, MetricKind, Stability};
 
 /// `tim.backup.attempts`
 pub static BACKUP_ATTEMPTS: Metric = Metric {
