@@ -4,11 +4,12 @@
 //! clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and repeats them in every function.
 
 use proc_macro::TokenStream;
+use proc_macro2::Span;
 use quote::{format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
     FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments, Path, ReceiverKind,
-    ReturnType, Type, TypeFnPtr, TypePath, TypeReference, parse_macro_input, parse_quote,
+    ReturnType, Signature, Type, TypeFnPtr, TypePath, TypeReference, parse_macro_input, parse_quote,
 };
 
 /// Makes an `async fn` return a boxed `Send` future, so that the crates that await it do not compile its body again.
@@ -22,9 +23,9 @@ pub fn boxed(_: TokenStream, function: TokenStream) -> TokenStream {
     quote!(#function).into()
 }
 
-/// Replaces `#[tonic::async_trait]` on an implementation for a type of this crate.
+/// Replaces `#[async_trait]` on an implementation for a type of this crate.
 ///
-/// The body of each async method moves into a [`macro@boxed`] inherent method, which the trait's method calls.
+/// The body of each async method moves into a [`macro@boxed`] inherent method, whose future the trait's method returns.
 #[proc_macro_attribute]
 pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
     let mut implementation = parse_macro_input!(implementation as ItemImpl);
@@ -40,7 +41,6 @@ pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
     let self_type = &implementation.self_ty;
     quote! {
         impl #generics #self_type #where_clause { #(#bodies)* }
-        #[::tonic::async_trait]
         #implementation
     }
     .into()
@@ -48,22 +48,8 @@ pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
 
 fn box_future(function: &mut ImplItemFn) {
     let signature = &mut function.sig;
-    let mut borrows = Borrows(None);
-    for input in &mut signature.inputs {
-        borrows.visit_fn_arg_mut(input);
-    }
-    let lifetime = borrows.0.iter();
-    if let Some(lifetime) = &borrows.0 {
-        signature.generics.params.insert(0, parse_quote!(#lifetime));
-    }
-    let output = match &signature.output {
-        ReturnType::Default => quote!(()),
-        ReturnType::Type(_, output) => quote!(#output),
-    };
-    signature.asyncness = None;
-    signature.output = parse_quote! {
-        -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = #output> + Send #(+ #lifetime)*>>
-    };
+    let lifetime = name_lifetimes(signature, |_| parse_quote!('boxed)).pop();
+    let output = return_boxed(signature, lifetime);
     let statements = &function.block.stmts;
     // An async block infers its type from its first `return`. This one makes later values coerce to the declared type.
     function.block = parse_quote!({
@@ -104,16 +90,59 @@ fn move_body(method: &mut ImplItemFn, trait_path: &Path) -> ImplItemFn {
         });
     }
     method.attrs.clear();
-    method.block = parse_quote!({ Self::#name(#(#arguments),*).await });
+    method.block = parse_quote!({ Self::#name(#(#arguments),*) });
+
+    // The signature that `async_trait` gives the method in the trait.
+    let lifetimes = name_lifetimes(&mut method.sig, |index| {
+        Lifetime::new(&format!("'life{index}"), Span::call_site())
+    });
+    let generics = &mut method.sig.generics;
+    generics.params.push(parse_quote!('future));
+    generics.where_clause = Some(parse_quote!(where #(#lifetimes: 'future,)* Self: 'future));
+    return_boxed(&mut method.sig, Some(parse_quote!('future)));
     body
 }
 
-/// Gives every elided lifetime one name, which it holds if there was any.
-struct Borrows(Option<Lifetime>);
+/// Makes an async signature return a boxed future that lives for `lifetime`. Returns the future's output type.
+fn return_boxed(signature: &mut Signature, lifetime: Option<Lifetime>) -> Type {
+    let output = match &signature.output {
+        ReturnType::Default => parse_quote!(()),
+        ReturnType::Type(_, output) => (**output).clone(),
+    };
+    let lifetime = lifetime.iter();
+    signature.asyncness = None;
+    signature.output = parse_quote! {
+        -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = #output> + Send #(+ #lifetime)*>>
+    };
+    output
+}
+
+/// Replaces the n-th elided lifetime of the arguments with `name(n)`. Declares and returns the distinct names.
+fn name_lifetimes(signature: &mut Signature, name: fn(usize) -> Lifetime) -> Vec<Lifetime> {
+    let mut borrows = Borrows {
+        name,
+        named: Vec::new(),
+    };
+    for input in &mut signature.inputs {
+        borrows.visit_fn_arg_mut(input);
+    }
+    borrows.named.dedup();
+    for lifetime in borrows.named.iter().rev() {
+        signature.generics.params.insert(0, parse_quote!(#lifetime));
+    }
+    borrows.named
+}
+
+struct Borrows {
+    name: fn(usize) -> Lifetime,
+    named: Vec<Lifetime>,
+}
 
 impl Borrows {
     fn lifetime(&mut self) -> Lifetime {
-        self.0.get_or_insert_with(|| parse_quote!('boxed)).clone()
+        let lifetime = (self.name)(self.named.len());
+        self.named.push(lifetime.clone());
+        lifetime
     }
 }
 
@@ -170,7 +199,7 @@ mod tests {
             async fn change(&self, name: &'static str, rows: &[Row<'_>], change: &dyn Fn(&mut Row)) {}
         };
         box_future(&mut function);
-        let expected: syn::Signature = parse_quote! {
+        let expected: Signature = parse_quote! {
             fn change<'boxed>(
                 &'boxed self, name: &'static str, rows: &'boxed [Row<'boxed>], change: &'boxed dyn Fn(&mut Row)
             ) -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = ()> + Send + 'boxed>>
