@@ -168,62 +168,93 @@ impl<N> Caller<N> {
         )
     }
 
+    // The next three are not `async fn`: rustc would prove `work: Send` again at every use of the returned type.
+
     /// Runs a read-only operation.
-    pub(crate) async fn read<T>(
-        &self,
+    pub(crate) fn read<'a, T: 'a>(
+        &'a self,
         operation: &'static str,
-        work: impl Future<Output = Result<T, Problem>> + Send,
-    ) -> Result<T, Problem> {
-        let observed = Observed::begin(self.interface, operation);
-        let outcome = Box::pin(work).await;
-        observed.end(&self.service, outcome.as_ref().err().map(Problem::name));
-        outcome
+        work: impl Future<Output = Result<T, Problem>> + Send + 'a,
+    ) -> Call<'a, T> {
+        observe(&self.service, (self.interface, operation), Box::pin(work))
     }
 
     /// Runs a modifying operation, and writes it to the audit log. It completes and is logged even if the caller
     /// disconnects or times out.
-    pub(crate) async fn change<T: Send + 'static>(
+    pub(crate) fn change<T: Send + 'static>(
         &self,
         operation: &'static str,
         concerned: impl Into<Concerned>,
         work: impl Future<Output = Result<T, Problem>> + Send + 'static,
-    ) -> Result<T, Problem> {
+    ) -> Call<'_, T> {
         self.make(operation, concerned, work, |concerned, _| concerned)
-            .await
     }
 
     /// Like [`Self::change`], for an operation whose subject is known only from its result. `name_it` adds it to the
     /// log entry.
-    pub(crate) async fn make<T: Send + 'static>(
+    pub(crate) fn make<T: Send + 'static>(
         &self,
         operation: &'static str,
         concerned: impl Into<Concerned>,
         work: impl Future<Output = Result<T, Problem>> + Send + 'static,
         name_it: fn(Concerned, &T) -> Concerned,
-    ) -> Result<T, Problem> {
-        let concerned = concerned.into();
-        let (sender, outcome) = oneshot::channel();
-        let work = Box::pin(work);
-        let audited = Box::pin(async move {
-            let outcome = work.await;
-            let (concerned, cause) = match &outcome {
-                Ok(made) => (name_it(concerned, made), None),
-                Err(problem) => (concerned, Some(problem.name())),
-            };
-            let respond: Respond = Box::new(move || drop(sender.send(outcome)));
-            (concerned, cause, respond)
-        });
-        let observed = Observed::begin(self.interface, operation);
-        spawn_audited(&self.service, &self.name, (operation, observed), audited);
-        outcome.await.unwrap_or_else(|_| {
-            let observed = "the call was aborted";
-            Err(Problem::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                &causes::TIMED_OUT,
-                observed,
-            ))
-        })
+    ) -> Call<'_, T> {
+        let (call, work) = ((self.interface, operation), Box::pin(work));
+        Box::pin(audit(
+            &self.service,
+            &self.name,
+            call,
+            concerned.into(),
+            work,
+            name_it,
+        ))
     }
+}
+
+/// An operation in progress.
+type Call<'a, T> = BoxFuture<'a, Result<T, Problem>>;
+
+fn observe<'a, T: 'a>(
+    service: &'a Service,
+    (interface, operation): (Interface, &'static str),
+    work: Call<'a, T>,
+) -> Call<'a, T> {
+    Box::pin(async move {
+        let observed = Observed::begin(interface, operation);
+        let outcome = work.await;
+        observed.end(service, outcome.as_ref().err().map(Problem::name));
+        outcome
+    })
+}
+
+async fn audit<T: Send + 'static>(
+    service: &Arc<Service>,
+    caller: &str,
+    (interface, operation): (Interface, &'static str),
+    concerned: Concerned,
+    work: Call<'static, T>,
+    name_it: fn(Concerned, &T) -> Concerned,
+) -> Result<T, Problem> {
+    let (sender, outcome) = oneshot::channel();
+    let audited = Box::pin(async move {
+        let outcome = work.await;
+        let (concerned, cause) = match &outcome {
+            Ok(made) => (name_it(concerned, made), None),
+            Err(problem) => (concerned, Some(problem.name())),
+        };
+        let respond: Respond = Box::new(move || drop(sender.send(outcome)));
+        (concerned, cause, respond)
+    });
+    let observed = Observed::begin(interface, operation);
+    spawn_audited(service, caller, (operation, observed), audited);
+    outcome.await.unwrap_or_else(|_| {
+        let observed = "the call was aborted";
+        Err(Problem::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            &causes::TIMED_OUT,
+            observed,
+        ))
+    })
 }
 
 /// Hands a change's result to its caller.
