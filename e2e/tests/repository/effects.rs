@@ -122,10 +122,9 @@ fn every_metric_is_emitted() {
     let constants: BTreeSet<&str> = telemetry
         .iter()
         .flat_map(|source| source.text.lines())
-        .filter_map(|line| {
-            line.strip_prefix("pub static ")?
-                .strip_suffix(": Metric = Metric {")
-        })
+        // An entry of `metrics!` begins with `CONSTANT: Kind = "name" {`.
+        .filter(|line| line.contains(" = \"") && line.ends_with("\" {"))
+        .filter_map(|line| Some(line.trim().split_once(": ")?.0))
         .collect();
     assert_eq!(constants.len(), tim_telemetry::names::METRICS.len());
     let is_emitted = |constant: &str| {

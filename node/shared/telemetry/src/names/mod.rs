@@ -4,17 +4,11 @@
 //! version that [`SCHEMA_URL`] identifies. A test fails if a name is emitted but not declared here.
 
 mod attributes;
-mod backups;
-mod federation;
 mod metrics;
-mod remote_storage;
 mod spans;
 
 pub use attributes::*;
-pub use backups::*;
-pub use federation::*;
 pub use metrics::*;
-pub use remote_storage::*;
 pub use spans::*;
 
 /// The instrumentation scope of the project's spans and metrics.
