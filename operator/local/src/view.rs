@@ -7,6 +7,7 @@ use crate::file::FileError;
 use crate::lock::{Holder, SupervisorLock};
 use crate::node_record::NodeRecord;
 use crate::objects::{ObjectError, ObjectStore};
+use crate::process::ProcessId;
 use crate::runner::known_nodes;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -95,14 +96,19 @@ async fn look(
     record: Option<NodeRecord>,
     answer_max: Duration,
 ) -> NodeView {
-    let running = record.as_ref().is_some_and(|record| record.living().is_some());
-    let reply = match (controls, &record) {
+    let process = record.as_ref().and_then(|record| Some(record.living()?.process));
+    let running = process.is_some();
+    let mut reply = match (controls, &record) {
         (Some(controls), Some(record)) if running => controls
             .status(&name, record.peer_address(), answer_max)
             .await
             .ok(),
         _ => None,
     };
+    // A node measures its own memory only on Linux.
+    if let Some(reply) = reply.as_mut().filter(|reply| reply.resident_bytes == 0) {
+        reply.resident_bytes = process.and_then(ProcessId::resident_bytes).unwrap_or(0);
+    }
     NodeView {
         name,
         wanted,

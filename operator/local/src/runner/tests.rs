@@ -167,6 +167,31 @@ fn orphaned_nodes_are_adopted_and_watched() {
     next.kill_all();
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn node_of_a_released_supervisor_is_adopted_and_stopped() {
+    let mut node = crate::process::tests::Sleeper::start();
+    let pid = node.0.id();
+    // Releases up to 0.3.0 record field 22 of this file.
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+    let start_ticks: u64 = stat.split(' ').nth(21).unwrap().parse().unwrap();
+    let record = serde_json::json!({
+        "ports": {"client": 1, "admin": 2, "peer": 3},
+        "clientTls": false, "adminTls": false, "portNotes": [], "trouble": null,
+        "life": {"process": {"pid": pid, "startTicks": start_ticks}, "revision": "r0", "started": "2026-12-01T00:00:00Z"},
+    });
+    let mut bench = Bench::new("exit 1");
+    let directory = bench.runner.directory.node("chat-0");
+    std::fs::create_dir_all(directory.root()).unwrap();
+    std::fs::write(directory.record(), record.to_string()).unwrap();
+
+    bench.runner = bench.restarted_supervisor();
+    let adopted = bench.runner.node("chat-0").and_then(Managed::life);
+    assert_eq!(adopted.map(Life::uid), Some(format!("{pid}-{start_ticks}")));
+    bench.tick_until(0, |runner, _| Bench::running(runner).is_empty());
+    assert!(node.0.try_wait().unwrap().is_some());
+}
+
 #[test]
 fn node_that_ignores_sigterm_is_killed_after_grace() {
     let mut bench = Bench::new("trap '' TERM; while :; do sleep 0.05; done");
