@@ -1,9 +1,19 @@
 //! Loopback ports: availability, random choice, and claims.
 
+#[cfg(target_os = "linux")]
+mod abstract_socket;
+#[cfg(any(test, not(target_os = "linux")))]
+mod lock_file;
+
+#[cfg(target_os = "linux")]
+use abstract_socket as claim;
+#[cfg(not(target_os = "linux"))]
+use lock_file as claim;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::os::unix::net::{SocketAddr as UnixAddress, UnixDatagram};
+use std::os::fd::OwnedFd;
 
 /// Random ports lie below the ephemeral range, so that no outgoing connection takes a node's port while it restarts.
 const CHOICE_FIRST: u16 = 20_000;
@@ -20,9 +30,8 @@ pub fn loopback(port: u16) -> SocketAddr {
 
 /// Returns whether no supervisor claims the port and no process listens on it, with TCP or UDP.
 pub fn is_free(port: u16) -> bool {
-    let claim = claim_address(port).and_then(|address| UnixDatagram::unbound()?.connect_addr(&address));
     // In this order, because a trial bind would make the owner's own bind fail.
-    claim.is_err() && can_bind(port)
+    !claim::exists(port) && can_bind(port)
 }
 
 fn can_bind(port: u16) -> bool {
@@ -43,17 +52,17 @@ pub fn choose(avoid: &mut BTreeSet<u16>) -> Option<u16> {
 
 /// The ports that other supervisors on this machine must not take, even while their node is down.
 ///
-/// A claim is an abstract Unix socket. Like the port, it is unique in its network namespace, and it ends with its process.
+/// A claim is an open file descriptor, so it ends with its process.
 #[derive(Debug, Default)]
-pub(crate) struct Claims(BTreeMap<u16, Option<UnixDatagram>>);
+pub(crate) struct Claims(BTreeMap<u16, Option<OwnedFd>>);
 
 impl Claims {
-    /// Claims the port unless another supervisor has. Where claims are unsupported, it always succeeds.
+    /// Claims the port unless another supervisor has. Any other error counts as success.
     pub(crate) fn claim(&mut self, port: u16) -> bool {
         if !self.holds(port) {
-            match claim_address(port).and_then(|address| UnixDatagram::bind_addr(&address)) {
+            match claim::take(port) {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => return false,
-                socket => self.0.insert(port, socket.ok()),
+                taken => self.0.insert(port, taken.ok()),
             };
         }
         true
@@ -72,17 +81,6 @@ impl Claims {
     pub(crate) fn retain(&mut self, ports: &BTreeSet<u16>) {
         self.0.retain(|port, _| ports.contains(port));
     }
-}
-
-#[cfg(target_os = "linux")]
-fn claim_address(port: u16) -> io::Result<UnixAddress> {
-    use std::os::linux::net::SocketAddrExt as _;
-    UnixAddress::from_abstract_name(format!("timcluster/port/{port}"))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn claim_address(_: u16) -> io::Result<UnixAddress> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]
