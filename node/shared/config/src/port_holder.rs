@@ -39,6 +39,7 @@ fn holder_of(inode: &str) -> Option<u32> {
     })
 }
 
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,6 +18,7 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use tim_local::process::ProcessId;
 use wait::Wait;
 
 /// The longest time without progress: within a [`Wait`], or for the response to one request.
@@ -282,15 +283,8 @@ pub(crate) fn kill(signal: &str, pid: u64) {
         .status();
 }
 
-/// Looks at every thread: the first can be a zombie while another still holds the process's locks and ports.
 pub(crate) fn is_alive(pid: u64) -> bool {
-    entries(Path::new(&format!("/proc/{pid}/task"))).any(|thread| {
-        let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        let state = stat
-            .rsplit_once(')')
-            .and_then(|(_, rest)| rest.split_whitespace().next());
-        state.is_some_and(|state| state != "Z")
-    })
+    ProcessId::of(pid.try_into().unwrap()).is_some_and(ProcessId::is_alive)
 }
 
 /// Sends a request without a body, and returns the status line.
