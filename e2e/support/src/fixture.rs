@@ -1,28 +1,42 @@
-//! The data that released versions have written, from `e2e/fixtures`.
+//! Data written by released versions, from `e2e/fixtures`.
 
 use std::collections::HashMap;
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Returns the directory of each release.
-pub fn releases() -> Result<Vec<PathBuf>> {
+/// Returns the feature level at which a release wrote its archives.
+#[must_use]
+pub fn level(release: &Path) -> u8 {
+    match release.file_name().and_then(OsStr::to_str) {
+        Some("bf082fe") => 1,
+        Some("6bf44c7f") => 2,
+        _ => 3,
+    }
+}
+
+/// Returns the directory of each release with at least this feature level.
+pub fn releases_from(level_min: u8) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures"))? {
         let path = entry?.path();
-        if path.join("sqlite.tar.gz").is_file() {
+        if path.join("sqlite.tar.gz").is_file() && level(&path) >= level_min {
             found.push(path);
         }
     }
-    ensure!(!found.is_empty(), "e2e/fixtures has no release");
+    ensure!(
+        !found.is_empty(),
+        "e2e/fixtures has no release at level {level_min}"
+    );
     Ok(found)
 }
 
-/// Extracts a release's archive for one engine into `directory`, and returns its IDs, tokens and storage key by name.
-pub fn extract(release: &Path, engine: &str, directory: &Path) -> Result<HashMap<String, String>> {
-    let archive = release.join(format!("{engine}.tar.gz"));
+/// Extracts one of a release's archives into `directory`, and returns its IDs, tokens and storage key by name.
+pub fn extract(release: &Path, name: &str, directory: &Path) -> Result<HashMap<String, String>> {
+    let archive = release.join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");
     let status = tar.arg("-xzf").arg(&archive).arg("-C").arg(directory).status();
     ensure!(

@@ -1,19 +1,21 @@
-//! Every row that a released node has written is read back. `e2e/fixtures/generator` has the scenarios.
+//! Reads back every row that a released node has written. `e2e/fixtures/generator` has the scenarios.
 
-#[path = "released/messenger.rs"]
+mod level_3;
 mod messenger;
-#[path = "released/replicated.rs"]
 mod replicated;
+mod replicated_level_3;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
-use tim_core::conversation::{ConversationState, Entry, Room, RoomMember};
+use tim_core::conversation::{ConversationState, Entry, MemberState, Room, RoomMember};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
+use tim_store::attachment::Attachment;
 use tim_store::keys::StorageKey;
 use tim_store::{
-    BlockQuery, Database, EntriesAfter, FenceState, Happened, PositionQuery, Recipient, StandingQuery,
+    BlockQuery, Database, EntriesAfter, FenceState, Happened, MemberStateId, PositionQuery, Recipient,
+    StandingQuery,
 };
 use tim_test_support::fixture;
 
@@ -26,9 +28,6 @@ use crate::support::{
 on_every_engine!(released_data_is_read_whole);
 
 const NAMES: [&str; 6] = ["alice", "bob", "carol", "dave", "erin", "mallory"];
-
-/// The only release without the messenger extension, data centres and federation.
-const FIRST_RELEASE: &str = "bf082fe";
 
 /// The entries of each conversation, oldest first, as kind and sender. Repetitions are listed once.
 const CONVERSATIONS: [(&str, &str); 7] = [
@@ -77,19 +76,22 @@ struct Released {
     read: BTreeMap<&'static str, usize>,
     /// The tables of the release, before any migration. Listed only on SQLite.
     tables: Vec<String>,
-    has_messenger: bool,
+    level: u8,
 }
 
 async fn released_data_is_read_whole(engine: Engine) {
-    for release in fixture::releases().unwrap() {
+    for release in fixture::releases_from(1).unwrap() {
         let mut released = Released::open(&release, engine).await;
         released.check_cluster().await;
         released.read_accounts().await;
         released.read_tokens().await;
         released.read_conversations().await;
         released.read_queues().await;
-        if released.has_messenger {
+        if released.level >= 2 {
             released.read_messenger().await;
+        }
+        if released.level >= 3 {
+            released.read_level_3().await;
         }
         released.check_nothing_is_unread().await;
         for database in &released.databases {
@@ -101,6 +103,11 @@ async fn released_data_is_read_whole(engine: Engine) {
 
 fn contains(bytes: &[u8], text: &str) -> bool {
     String::from_utf8_lossy(bytes).contains(text)
+}
+
+fn with_text<'a>(entries: &'a [Entry], text: &str) -> &'a Entry {
+    let found = entries.iter().find(|entry| contains(&entry.body, text));
+    found.unwrap_or_else(|| panic!("no entry contains {text}"))
 }
 
 /// Parses a fact that lists keys in hexadecimal.
@@ -157,7 +164,7 @@ impl Released {
             facts,
             read: BTreeMap::new(),
             tables,
-            has_messenger: !release.ends_with(FIRST_RELEASE),
+            level: fixture::level(release),
         }
     }
 
@@ -190,11 +197,12 @@ impl Released {
         NAMES
             .into_iter()
             .chain(messenger::NAMES)
+            .chain(level_3::NAMES)
             .find(|name| self.facts.get(*name).is_some_and(|fact| fact == id.as_str()))
             .unwrap_or("system")
     }
 
-    /// The completed split and the founder of the control group.
+    /// Checks the completed split and the founder of the control group.
     async fn check_cluster(&self) {
         let mut fences = Vec::new();
         for database in &self.databases {
@@ -341,6 +349,35 @@ impl Released {
         member
     }
 
+    async fn read_state(&mut self, name: &str, member: &str) -> Option<MemberState> {
+        let (conversation, account) = (self.conversation(name), self.id(member));
+        let (database, epoch) = self.place(&conversation.0);
+        let id = MemberStateId {
+            conversation,
+            account,
+        };
+        let state = database
+            .member_states(&[(id, epoch)])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
+        self.count("tim_member_state", usize::from(state.is_some()));
+        state
+    }
+
+    /// Returns the only attachment with this file name.
+    async fn attachment(&mut self, name: &str) -> Attachment {
+        let mut found = Vec::new();
+        for database in &self.databases {
+            found.extend(database.scan_attachments(None).await.unwrap().0);
+        }
+        found.retain(|attachment| attachment.name == name);
+        assert_eq!(found.len(), 1, "{name}");
+        self.count("tim_attachment", 1);
+        found.remove(0)
+    }
+
     async fn read_conversations(&mut self) {
         let mut cursors = HashMap::new();
         for (name, expected) in CONVERSATIONS {
@@ -391,7 +428,7 @@ impl Released {
         }
     }
 
-    /// Blocks, deletions and the outbox.
+    /// Reads the blocks, the deletions and the outbox.
     async fn read_queues(&mut self) {
         let (mut blocks, mut deletions, mut events) = (Vec::new(), Vec::new(), Vec::new());
         let mut push_notices = Vec::new();
@@ -425,11 +462,16 @@ impl Released {
             happened.iter().map(|it| std::mem::discriminant(*it)).collect();
         assert_eq!(
             kinds.len(),
-            4 + usize::from(self.has_messenger),
+            4 + usize::from(self.level >= 2),
             "messages, room messages, room changes and presence; edits and reactions"
         );
-        let is_last = |it: &&Happened| matches!(it, Happened::Message { entry, .. } if contains(&entry.body, "undelivered"));
-        assert!(happened.iter().any(is_last));
+        // From level 3 on, an event refers to its message instead of holding a copy.
+        let last = self.entries("alice bob").await.pop().unwrap();
+        let queued = happened.iter().find_map(|it| match it {
+            Happened::Message { entry, .. } if entry.key == last.key => Some(entry),
+            _ => None,
+        });
+        assert_eq!(contains(&queued.unwrap().body, "undelivered"), self.level < 3);
         self.count("tim_account_block", blocks.len());
         self.count("tim_account_deletion", deletions.len());
         assert!(push_notices.iter().all(|queued| queued.notice.is_some()));

@@ -1,16 +1,18 @@
 //! `tim up` on a data directory that a released version has written. `e2e/fixtures/generator` has the scenarios.
 
-#![allow(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 mod encryption;
 mod extracted;
+mod level_3;
 mod messenger;
 mod several_clusters;
 
 use crate::common::{PATIENCE, Place, await_that, ensure_node_program};
-use extracted::{Extracted, has_messenger};
+use extracted::Extracted;
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use tim_client::wire::TimMessage;
 use tim_client::{Client, ConnectError, Credentials, Event, Events, Options};
@@ -25,7 +27,7 @@ async fn serve_webhook(received: Arc<Mutex<String>>) -> String {
     url
 }
 
-/// The fixture's manifest, with a webhook endpoint that accepts events.
+/// Writes the fixture's manifest, with a webhook endpoint that accepts events and the longest lifetimes.
 fn write_manifest(place: &Place, webhook: &str) {
     let secret = place.folder.path().join("webhook.secret");
     std::fs::write(&secret, "a secret for this test only").unwrap();
@@ -38,6 +40,8 @@ fn write_manifest(place: &Place, webhook: &str) {
             "partitioning": {"layout": [{"from": 0, "database": "d0"}]},
             "drain": {"timeoutSeconds": 10},
             "config": {"inline": {
+                "accounts": {"device_credential_seconds": 3650 * 86_400},
+                "mailboxes": {"entry_days": 3650, "idle_days": 3650},
                 "sessions": {"per_account_max": 10},
                 "webhooks": {"url": webhook, "secret_file": secret, "include_content": true},
             }},
@@ -86,31 +90,64 @@ async fn check_chat(url: &str, facts: &HashMap<String, String>) {
     }
 }
 
+/// Starts the main scenario's cluster, after `prepare` has run on its manifest, and checks its content.
+fn serve_and_check(release: &Path, prepare: impl FnOnce(&Extracted)) {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let extracted = Extracted::new(release, "sqlite");
+    let Extracted { place, facts, .. } = &extracted;
+    let received = Arc::<Mutex<String>>::default();
+    write_manifest(place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
+    prepare(&extracted);
+    let port = tim_test_support::free_port().unwrap().to_string();
+    let _up = place.start(&["up", "chat.yaml", "--port", &port]);
+    let node = &place.await_healthy(1)["nodes"][0];
+    let url = node["clientUrl"].as_str().unwrap();
+    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
+    runtime.block_on(Box::pin(chat)).unwrap();
+    if fixture::level(release) >= 2 {
+        runtime.block_on(Box::pin(messenger::check(url, facts)));
+        encryption::check_stored_devices(&extracted);
+        encryption::check_recovery(&extracted);
+    }
+    if fixture::level(release) >= 3 {
+        runtime.block_on(Box::pin(level_3::check(url, facts)));
+        level_3::check_bot(node["adminUrl"].as_str().unwrap(), facts);
+        level_3::check_private_contacts(&runtime, &extracted, url);
+    }
+    await_that("the outbox is delivered", || {
+        let received = received.lock().unwrap();
+        ["hello bob", "hello room", "room.changed", "undelivered"]
+            .iter()
+            .all(|text| received.contains(text))
+    });
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn released_data_directory_starts_and_serves_its_content() {
     ensure_node_program();
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    for release in fixture::releases().unwrap() {
-        let extracted = Extracted::new(&release, "sqlite");
-        let Extracted { place, facts, .. } = &extracted;
-        let received = Arc::<Mutex<String>>::default();
-        write_manifest(place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
-        let _up = place.start(&["up", "chat.yaml"]);
-        let status = place.await_healthy(1);
-        let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
-        let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
-        runtime.block_on(Box::pin(chat)).unwrap();
-        if has_messenger(&release) {
-            runtime.block_on(Box::pin(messenger::check(url, facts)));
-            encryption::check_stored_devices(&extracted);
-            encryption::check_recovery(&extracted);
-        }
-        await_that("the outbox is delivered", || {
-            let received = received.lock().unwrap();
-            ["hello bob", "hello room", "room.changed", "undelivered"]
-                .iter()
-                .all(|text| received.contains(text))
+    for release in fixture::releases_from(1).unwrap() {
+        serve_and_check(&release, |_| {});
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn released_backup_restores_and_serves_its_content() {
+    ensure_node_program();
+    for release in fixture::releases_from(3).unwrap() {
+        serve_and_check(&release, |fixture| {
+            std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+            let key = "--storage-key-file lost/chat/keys/storage.key";
+            fixture.run(&format!("backup verify backup {key}"));
+            fixture.run(&format!("restore backup chat.yaml {key}"));
+            // Device files belong to the clients, so a backup has none.
+            let devices = "chat/chat-accounts.d";
+            std::fs::rename(
+                fixture.path("lost").join(devices),
+                fixture.path(".tim").join(devices),
+            )
+            .unwrap();
         });
     }
 }
@@ -119,9 +156,15 @@ fn released_data_directory_starts_and_serves_its_content() {
 #[ignore = "starts processes"]
 fn stored_move_resumes_and_rolls_back() {
     ensure_node_program();
+    resume_and_roll_back(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/level-2"));
+    for release in fixture::releases_from(3).unwrap() {
+        resume_and_roll_back(&release);
+    }
+}
+
+fn resume_and_roll_back(fixtures: &Path) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let fixtures = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/level-2");
-    let Extracted { place, facts, .. } = &Extracted::new(&fixtures, "pending-move");
+    let Extracted { place, facts, .. } = &Extracted::new(fixtures, "pending-move");
     write_manifest(place, &runtime.block_on(serve_webhook(Arc::default())));
     let _up = place.start(&["up", "chat.yaml"]);
     let await_first_range_in = |database: &str| {

@@ -2,15 +2,14 @@
 
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::push::Provider;
-use tim_store::MemberStateId;
 
-use super::{Released, contains};
+use super::{Released, contains, with_text};
 use crate::annotations::annotations_of;
 use crate::support::account;
 
 pub(super) const NAMES: [&str; 3] = ["frank", "grace", "heidi"];
 
-/// How many of these `tim chat` has caused, and how many retention has left, depends on timing.
+/// The number of these entries depends on the timing of `tim chat` and retention.
 const UNCOUNTED: [EntryKind; 4] = [
     EntryKind::FriendRequest,
     EntryKind::FriendAccepted,
@@ -99,7 +98,9 @@ impl Released {
     async fn read_annotations(&mut self, name: &str, entries: &[Entry]) {
         let conversation = self.conversation(name);
         let (database, epoch) = self.place(&conversation.0);
-        let seq = with_text(entries, "meet at 8").seq.0;
+        // Since 0.3.0, an edit also replaces the text in the message's own row.
+        let text = if self.level >= 3 { "meet at 9" } else { "meet at 8" };
+        let seq = with_text(entries, text).seq.0;
         let found = annotations_of(&database, epoch, conversation, seq).await;
         let (edit, reaction) = found.rsplit_once(&format!("{}:", self.facts["heidi"])).unwrap();
         assert!(edit.contains("meet at 9") && reaction.contains('👍'), "{found}");
@@ -107,17 +108,7 @@ impl Released {
     }
 
     async fn read_member_state(&mut self, name: &str, member: &str, entries: &[Entry]) {
-        let (conversation, account) = (self.conversation(name), self.id(member));
-        let (database, epoch) = self.place(&conversation.0);
-        let ids = [(
-            MemberStateId {
-                conversation,
-                account,
-            },
-            epoch,
-        )];
-        let state = database.member_states(&ids).await.unwrap().remove(0).unwrap();
-        self.count("tim_member_state", usize::from(state.is_some()));
+        let state = self.read_state(name, member).await;
         if (name, member) == ("frank heidi", "heidi") {
             let state = state.unwrap();
             assert_eq!(state.read, with_text(entries, "the map").mid());
@@ -151,18 +142,9 @@ impl Released {
     }
 
     async fn read_attachment(&mut self) {
-        let (database, _) = self.place(self.id("frank").as_bytes());
-        let (attachments, _) = database.scan_attachments(None).await.unwrap();
-        let [attachment] = &attachments[..] else {
-            panic!("{attachments:?}")
-        };
-        assert_eq!((attachment.name.as_str(), attachment.size), ("map.png", 66_000));
+        let attachment = self.attachment("map.png").await;
+        assert_eq!(attachment.size, 66_000);
         let entries = self.entries("frank heidi").await;
         assert_eq!(attachment.carriers()[0].key, with_text(&entries, "the map").key);
-        self.count("tim_attachment", 1);
     }
-}
-
-fn with_text<'a>(entries: &'a [Entry], text: &str) -> &'a Entry {
-    entries.iter().find(|entry| contains(&entry.body, text)).unwrap()
 }

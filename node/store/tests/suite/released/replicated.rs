@@ -2,16 +2,20 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use tim_store::Database;
+use tim_core::id::DataCenterNumber;
+use tim_federation::{Ed25519Key, Identity};
 use tim_store::keys::StorageKey;
+use tim_store::replication::Topology;
 use tim_store::rotation::RotationStep;
+use tim_store::{Database, Store};
 use tim_test_support::fixture;
 
-use super::{FIRST_RELEASE, copy_sqlite, key_ring};
+use super::{copy_sqlite, key_ring, replicated_level_3};
 use crate::support::{Engine, Fresh, node_with};
 
-/// The tables that a cluster on its own leaves empty.
+/// The tables that a standalone cluster leaves empty.
 const DATA_CENTER_TABLES: [&str; 4] = ["tim_data_center", "tim_event", "tim_owed", "tim_replica"];
 const FEDERATION_TABLES: [&str; 5] = [
     "tim_host",
@@ -22,7 +26,7 @@ const FEDERATION_TABLES: [&str; 5] = [
 ];
 
 pub(super) fn has_table(table: &str) -> bool {
-    DATA_CENTER_TABLES.contains(&table) || FEDERATION_TABLES.contains(&table)
+    DATA_CENTER_TABLES.contains(&table) || FEDERATION_TABLES.contains(&table) || table == "tim_remote_usage"
 }
 
 /// Returns the tables that have a value encrypted with the key of this ID. A value begins with a version and that ID.
@@ -41,7 +45,7 @@ async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
 }
 
 /// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old key.
-async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Database) {
+async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Store, Database) {
     let fresh = Fresh::new(Engine::Sqlite).await;
     copy_sqlite(directory, cluster, "sqlite", &fresh);
     let mut ring = key_ring(key);
@@ -57,7 +61,7 @@ async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh,
     let new = store.extend_keys(&ring).unwrap().generation();
     while database.rotate(new).await.unwrap() != RotationStep::Done {}
     assert_eq!(tables_with_key(&fresh, old).await, BTreeSet::new(), "{cluster}");
-    (fresh, database)
+    (fresh, store, database)
 }
 
 async fn check_filled(fresh: &Fresh, tables: &[&str]) {
@@ -72,23 +76,35 @@ async fn check_filled(fresh: &Fresh, tables: &[&str]) {
 
 #[tokio::test]
 async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
-    let mut releases = fixture::releases().unwrap();
-    releases.retain(|release| !release.ends_with(FIRST_RELEASE));
-    assert!(!releases.is_empty(), "e2e/fixtures has only the first release");
-    for release in releases {
+    for release in fixture::releases_from(2).unwrap() {
+        let has_level_3 = fixture::level(&release) >= 3;
         let directory = tempfile::tempdir().unwrap();
         let facts = fixture::extract(&release, "data-centers", directory.path()).unwrap();
-        for cluster in ["east", "west"] {
-            let (fresh, database) = open_and_decrypt(directory.path(), cluster, &facts["storage_key"]).await;
+        for (cluster, own, peer) in [("east", 1, 2), ("west", 2, 1)] {
+            let (fresh, store, database) =
+                open_and_decrypt(directory.path(), cluster, &facts["storage_key"]).await;
+            store.set_topology(Topology {
+                own: DataCenterNumber(own),
+                peers: vec![DataCenterNumber(peer)],
+                is_active: true,
+            });
             check_filled(&fresh, &DATA_CENTER_TABLES).await;
             assert!(database.total_backlog().await.unwrap().rows > 0, "{cluster}");
+            if has_level_3 {
+                replicated_level_3::check_data_center(cluster, &database, &facts).await;
+            }
         }
 
         let directory = tempfile::tempdir().unwrap();
         let facts = fixture::extract(&release, "federation", directory.path()).unwrap();
         for (cluster, user) in [("alpha", "alice"), ("beta", "bob"), ("gamma", "alice")] {
             let key = &facts[&format!("{cluster}_storage_key")];
-            let (fresh, database) = open_and_decrypt(directory.path(), cluster, key).await;
+            let (fresh, store, database) = open_and_decrypt(directory.path(), cluster, key).await;
+            // Reading a signed log needs an identity, but not its key.
+            store.set_federation(Identity {
+                network: "fixture".to_owned(),
+                key: Arc::new(Ed25519Key::from_seed(&[1; 32])),
+            });
             let hosted = database.hosted_addresses(None).await.unwrap();
             let hosted: Vec<_> = hosted
                 .iter()
@@ -97,6 +113,9 @@ async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
             assert_eq!(hosted, [facts[user].as_str()]);
             let tasks = database.next_hosting_tasks(100).await.unwrap();
             assert!(tasks.iter().all(|queued| queued.task.is_some()), "{cluster}");
+            if has_level_3 {
+                replicated_level_3::check_federated_cluster(cluster, &database, &facts).await;
+            }
             if cluster == "alpha" {
                 check_filled(&fresh, &FEDERATION_TABLES).await;
                 assert!(database.total_backlog().await.unwrap().rows > 0);

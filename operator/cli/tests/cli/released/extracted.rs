@@ -8,22 +8,15 @@ use std::path::{Path, PathBuf};
 use tim_test_support::{fixture, free_port};
 use tokio::net::TcpSocket;
 
-/// Returns whether a release has the messenger extension, encryption, data centres and federation.
-pub(super) fn has_messenger(release: &Path) -> bool {
-    !release.ends_with("bf082fe")
-}
-
+/// Returns the releases that have the messenger extension, encryption, data centres and federation.
 pub(super) fn releases_with_messenger() -> Vec<PathBuf> {
-    let mut releases = fixture::releases().unwrap();
-    releases.retain(|release| has_messenger(release));
-    assert!(!releases.is_empty(), "e2e/fixtures has only the first release");
-    releases
+    fixture::releases_from(2).unwrap()
 }
 
 pub(super) struct Extracted {
     pub(super) place: Place,
     pub(super) facts: HashMap<String, String>,
-    /// Federated clusters dial each other's former ports. These sockets refuse that, and keep other tests off them.
+    /// Federated clusters dial each other's former ports. These sockets refuse the connections, and reserve the ports.
     _former_ports: Vec<TcpSocket>,
 }
 

@@ -1,4 +1,4 @@
-//! A released version's data centres and federated clusters resume on new ports, and deliver what they still owed.
+//! A released version's data centres and federated clusters resume on new ports, and deliver their backlog.
 
 use super::extracted::{Extracted, enter_room, history_at_exit, releases_with_messenger};
 use crate::common::{Running, ensure_node_program};
