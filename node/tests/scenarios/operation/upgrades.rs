@@ -1,4 +1,4 @@
-//! Feature levels, entries from newer versions, and rolling upgrades from the last release.
+//! Feature levels, entries from newer versions, and rolling upgrades from releases.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -11,17 +11,43 @@ use crate::support::{PATIENCE, TestCluster, http, operator, repartition, replace
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
+use tim_core::feature::{Feature, FeatureLevel};
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
 
 const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
 
-/// How a node is started.
+/// A released `tim-node`.
+#[derive(Clone, Copy)]
+struct Release {
+    /// The environment variable with the binary's path.
+    variable: &'static str,
+    /// The highest feature level that it supports.
+    level: u8,
+}
+
+impl Release {
+    fn enables(self, feature: Feature) -> bool {
+        FeatureLevel(self.level).enables(feature)
+    }
+}
+
+const LAST_RELEASE: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE",
+    level: 3,
+};
+
+/// The oldest release that can be a data centre or a federated peer.
+const RELEASE_0_2: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE_0_2",
+    level: 2,
+};
+
+/// The binary that a node runs.
 #[derive(Clone, Copy)]
 enum Build {
-    Released,
+    Released(Release),
     Current,
     /// The current build, holding this level.
     Holding(u8),
@@ -29,7 +55,7 @@ enum Build {
 
 fn spawn(cluster: &mut TestCluster, index: usize, build: Build) {
     let mut command = Command::new(match build {
-        Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
+        Build::Released(release) => std::env::var(release.variable).expect("run `e2e/test-all.sh upgrade`"),
         Build::Current | Build::Holding(_) => env!("CARGO_BIN_EXE_tim-node").to_owned(),
     });
     if let Build::Holding(level) = build {
@@ -188,22 +214,22 @@ async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
     assert!(skipped.unwrap().parse::<u64>().unwrap() >= 3);
 }
 
-async fn chat_goes_on(pairs: &[Pair]) {
+async fn keep_chatting(pairs: &[Pair]) {
     futures::future::join_all(pairs.iter().map(|pair| pair.more(30))).await;
 }
 
 async fn roll(cluster: &mut TestCluster, pairs: &[Pair], nodes: &[usize], build: Build) {
     for index in nodes {
         replace(cluster, *index, build).await;
-        chat_goes_on(pairs).await;
+        keep_chatting(pairs).await;
     }
 }
 
-/// Chats for longer than a raise takes, and checks that the given nodes are still at the level.
+/// Chats for longer than it takes to raise the feature level, and checks that the given nodes are still at the level.
 async fn level_stays(cluster: &TestCluster, pairs: &[Pair], nodes: &[usize], level: u8) {
     let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
     while Instant::now() < end {
-        chat_goes_on(pairs).await;
+        keep_chatting(pairs).await;
     }
     for index in nodes {
         assert_eq!(cluster.status(*index).await["featureLevel"]["active"], level);
@@ -213,30 +239,39 @@ async fn level_stays(cluster: &TestCluster, pairs: &[Pair], nodes: &[usize], lev
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
+    Box::pin(rolling_upgrade_under_load(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_2_under_load() {
+    Box::pin(rolling_upgrade_under_load(RELEASE_0_2)).await;
+}
+
+async fn rolling_upgrade_under_load(release: Release) {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     cluster.write_configs();
-    start(&mut cluster, &[Build::Released; 3]).await;
+    start(&mut cluster, &[Build::Released(release); 3]).await;
     repartition::await_control_group(&cluster).await;
-    let status = cluster.status(0).await;
-    let released = u8::try_from(status["featureLevel"]["active"].as_u64().unwrap()).unwrap();
+    assert_eq!(cluster.status(0).await["featureLevel"]["active"], release.level);
     let mut pairs = Vec::new();
     for number in 0..6 {
         pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
     }
-    chat_goes_on(&pairs).await;
+    keep_chatting(&pairs).await;
 
     // A held upgrade can be rolled back.
-    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding(released)).await;
-    level_stays(&cluster, &pairs, &[0, 1, 2], released).await;
-    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Released).await;
+    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding(release.level)).await;
+    level_stays(&cluster, &pairs, &[0, 1, 2], release.level).await;
+    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Released(release)).await;
 
     roll(&mut cluster, &pairs, &[0, 1], Build::Current).await;
-    if released == NEWEST {
+    if release.level == NEWEST {
         mixed_cluster_splits(&cluster, &pairs).await;
     } else {
-        level_rises_after_the_last_released_node(&mut cluster, &pairs, released).await;
-        released_node_is_refused(&mut cluster, &pairs).await;
+        level_rises_after_the_last_released_node(&mut cluster, &pairs, release).await;
+        released_node_is_refused(&mut cluster, &pairs, release).await;
     }
     roll(&mut cluster, &pairs, &[2], Build::Current).await;
     for (number, pair) in pairs.into_iter().enumerate() {
@@ -264,37 +299,41 @@ async fn mixed_cluster_splits(cluster: &TestCluster, pairs: &[Pair]) {
         split.phase() == RepartitionPhase::Succeeded
     })
     .await;
-    chat_goes_on(pairs).await;
+    keep_chatting(pairs).await;
 }
 
 /// One released node keeps the level down, whether it runs or not.
-async fn level_rises_after_the_last_released_node(cluster: &mut TestCluster, pairs: &[Pair], released: u8) {
+async fn level_rises_after_the_last_released_node(
+    cluster: &mut TestCluster,
+    pairs: &[Pair],
+    release: Release,
+) {
     if cluster.status(2).await["control"]["isLeader"] == true {
         // A node hands its leadership over when it stops, and only a current leader could raise the level.
-        roll(cluster, pairs, &[2], Build::Released).await;
+        roll(cluster, pairs, &[2], Build::Released(release)).await;
     }
     until_logged(cluster, "chat-2 runs an older version").await;
     assert_eq!(start_split(cluster).await.as_deref(), Some("TIM-R112"));
-    level_stays(cluster, pairs, &[0, 1], released).await;
+    level_stays(cluster, pairs, &[0, 1], release.level).await;
     cluster.kill(2);
-    level_stays(cluster, pairs, &[0, 1], released).await;
+    level_stays(cluster, pairs, &[0, 1], release.level).await;
 
     spawn(cluster, 2, Build::Current);
     for index in 0..3 {
         until_level(cluster, index, NEWEST).await;
     }
-    chat_goes_on(pairs).await;
+    keep_chatting(pairs).await;
 }
 
-/// The released node knows the partition map from its Raft state, so only its peers keep it out of the view.
-async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair]) {
+/// The released node has the partition map in its Raft state, so only its peers can keep it out of the view.
+async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
     cluster.terminate(2).await;
     cluster.see_each_other(2).await;
-    spawn(cluster, 2, Build::Released);
+    spawn(cluster, 2, Build::Released(release));
     let refused = |code, body: &str| code == 503 && body.contains("TIM-S106");
     cluster.until(2, "/readyz", "refused", refused).await;
     until_logged(cluster, "TIM-N105: ignoring a node").await;
-    chat_goes_on(pairs).await;
+    keep_chatting(pairs).await;
     for index in 0..2 {
         let status = cluster.status(index).await;
         assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");

@@ -1,6 +1,9 @@
-//! The last release as a federated peer and as a second data centre, before and after its upgrade.
+//! A release as a federated peer and as a second data centre, before and after its upgrade.
 
-use super::{Build, NEWEST, replace, spawn, until_level, until_logged, until_status};
+use super::{
+    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, Release, replace, spawn, until_level, until_logged,
+    until_status,
+};
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, WEST};
 use crate::support::federation::users::{
@@ -12,6 +15,7 @@ use crate::support::people::{OPEN, to_room};
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, http, loud_lines, replace_file};
 use std::time::Duration;
+use tim_core::feature::Feature;
 use tim_core::feature::upgrade::SETTLE_MS;
 use tim_federation::{Ed25519Key, KeyFile};
 use tim_proto::federation::v1::HelloRequest;
@@ -23,7 +27,6 @@ use tim_wire::structs::{business, node_kind};
 use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
 use tokio::time::Instant;
 
-const RELEASED: u8 = 2;
 const ALICE: Master = Master(1);
 const CAROL: Master = Master(3);
 
@@ -35,7 +38,7 @@ async fn level(cluster: &TestCluster) -> serde_json::Value {
     cluster.status(0).await["featureLevel"]["active"].take()
 }
 
-/// Waits until no cause is reported, and checks that no warning names the peer. On a busy machine it may seem unreachable.
+/// Waits until the status has no causes, and checks that no warning names the peer. Ignores "unreachable", which a busy machine causes.
 async fn assert_quiet(cluster: &TestCluster, peer: &str) {
     until_status(cluster, 0, "without causes", |status| {
         status["causes"] == serde_json::json!([])
@@ -116,7 +119,7 @@ async fn revoke(sender: &mut User, mid: i64, mut message: TimMessage) {
     assert!(ack.ok, "{ack:?}");
 }
 
-/// `one` takes the lead in a direct chat, a receipt, a revocation, a room and a file. Returns the room and the file's `mid`.
+/// `one` starts a direct chat, a receipt, a revocation, a room and a file. Returns the room and the file's `mid`.
 async fn converse(
     (cluster, one): (&TestCluster, &mut User),
     (other_cluster, other): (&TestCluster, &mut User),
@@ -155,7 +158,7 @@ async fn converse(
     (room, file)
 }
 
-/// The released founder's host refuses a former member's revocation, which must not stay owed.
+/// Version 0.2.0, as the founder's host, refuses a former member's revocation. It must not stay in the backlog.
 async fn revoke_after_leaving(member: &mut User, founder: &mut User, room: &str) {
     let mid = member.send(room, "goodbye").await;
     founder.message_where(|message| message.mid == Some(mid)).await;
@@ -222,9 +225,9 @@ async fn move_there_and_back(net: &Federation) {
 }
 
 /// Alpha runs the current build, and beta the release.
-async fn mixed_network() -> Federation {
+async fn mixed_network(release: Release) -> Federation {
     let mut net = Federation::default();
-    for build in [Build::Current, Build::Released] {
+    for build in [Build::Current, Build::Released(release)] {
         let site = net.adopt(cluster());
         // The proxy would end each TLS connection with the current code.
         net.configure(site, |settings| settings.uses_proxy = false);
@@ -232,14 +235,24 @@ async fn mixed_network() -> Federation {
     }
     net.run_all().await;
     assert_eq!(level(&net[ALPHA]).await, NEWEST);
-    assert_eq!(level(&net[BETA]).await, RELEASED);
+    assert_eq!(level(&net[BETA]).await, release.level);
     net
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_cluster_federates_before_and_after_its_upgrade() {
-    let mut net = mixed_network().await;
+    Box::pin(federate_and_upgrade(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_2_cluster_federates_before_and_after_its_upgrade() {
+    Box::pin(federate_and_upgrade(RELEASE_0_2)).await;
+}
+
+async fn federate_and_upgrade(release: Release) {
+    let mut net = mixed_network(release).await;
     let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
     let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
     let (_, mut carol) = join(&net, ALPHA, "carol", CAROL).await;
@@ -252,19 +265,26 @@ async fn full_released_cluster_federates_before_and_after_its_upgrade() {
 
     rotate_alphas_key(&net).await;
     exchange(&mut carol, &mut bob, None, "rotated").await;
-    assert!(admits_identity_key(&net).await);
+    let knows_rotation = release.enables(Feature::ClusterKeyRotation);
+    assert_eq!(admits_identity_key(&net).await, !knows_rotation);
     Box::pin(move_there_and_back(&net)).await;
 
-    // A move with a file waits for the upgrade, and tells only its user.
     let mut leaving = begin_move(&net, ("alice", ALICE), [ALPHA, BETA], 2).await;
-    eventually("the move names its obstacle", async || {
-        let obstacle = leaving.network().await.files_obstacle.unwrap_or_default();
-        obstacle.starts_with("TIM-P142") && obstacle.contains("too old")
-    })
-    .await;
+    let copies_files = release.enables(Feature::ReplicatedAttachments);
+    if copies_files {
+        leaving.until_state(None).await;
+    } else {
+        // A move with a file waits for the upgrade, and reports that only to its user.
+        eventually("the move names its obstacle", async || {
+            let obstacle = leaving.network().await.files_obstacle.unwrap_or_default();
+            obstacle.starts_with("TIM-P142") && obstacle.contains("too old")
+        })
+        .await;
+    }
     net.nothing_owed().await;
     assert_quiet(&net[ALPHA], &net.id(BETA).to_string()).await;
-    assert_eq!(leaving.network().await.state.as_deref(), Some(hosting::LEAVING));
+    let state = leaving.network().await.state;
+    assert_eq!(state.as_deref(), (!copies_files).then_some(hosting::LEAVING));
 
     replace(&mut net[BETA], 0, Build::Current).await;
     until_level(&net[BETA], 0, NEWEST).await;
@@ -416,7 +436,7 @@ async fn share_accounts(sites: &Deployment, token: &str) {
 }
 
 /// Returns two data centres on the release, and their admin token.
-async fn released_deployment() -> (Deployment, String) {
+async fn released_deployment(release: Release) -> (Deployment, String) {
     let (mut sites, (token, lines)) = (Deployment::default(), make_token("admin", "admin"));
     for _ in [EAST, WEST] {
         let mut site = cluster();
@@ -426,7 +446,7 @@ async fn released_deployment() -> (Deployment, String) {
         sites.adopt(site);
     }
     for site in [EAST, WEST] {
-        spawn(&mut sites[site], 0, Build::Released);
+        spawn(&mut sites[site], 0, Build::Released(release));
     }
     sites.run_all().await;
     (sites, token)
@@ -441,8 +461,18 @@ async fn open_both(sites: &Deployment) -> (Local, Local) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_released_data_center_replicates_and_keeps_the_level_down() {
-    let (mut sites, token) = released_deployment().await;
+async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
+    Box::pin(replicate_and_upgrade(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_2_data_center_replicates_and_keeps_the_level_down() {
+    Box::pin(replicate_and_upgrade(RELEASE_0_2)).await;
+}
+
+async fn replicate_and_upgrade(release: Release) {
+    let (mut sites, token) = released_deployment(release).await;
     let (mut alice, mut bob) = open_both(&sites).await;
     alice.client.add_friend(&bob.id).await;
     bob.client.notice(business::ADD_ROSTER).await;
@@ -480,8 +510,12 @@ async fn full_released_data_center_replicates_and_keeps_the_level_down() {
     sites.in_sync().await;
     assert_quiet(&sites[WEST], NAMES[EAST]).await;
     for site in [EAST, WEST] {
-        assert_eq!(level(&sites[site]).await, RELEASED);
-        assert_eq!(sites[site].attachment_counts(), (1, 0));
+        assert_eq!(level(&sites[site]).await, release.level);
+        if release.enables(Feature::ReplicatedAttachments) {
+            until_files(&sites[site], 2).await;
+        } else {
+            assert_eq!(sites[site].attachment_counts(), (1, 0));
+        }
     }
 
     replace(&mut sites[EAST], 0, Build::Current).await;
