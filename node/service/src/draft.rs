@@ -1,5 +1,6 @@
 //! An authorised entry, ready for its conversation's home.
 
+use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
 use crate::principal::Principal;
@@ -73,6 +74,20 @@ impl Draft {
         Self {
             room: Some(room),
             ..Self::new(from, (conversation, target), Operation::Room(operation), sealed)
+        }
+    }
+
+    /// A change to a conversation's state, with the operation for each kind of conversation.
+    pub(crate) fn in_chat(
+        from: &Principal,
+        chat: &Chat,
+        (direct, in_room): (Operation, RoomOperation),
+        body: Bytes,
+    ) -> Self {
+        let (me, sealed) = (&from.account, (body, ContentHash::default()));
+        match chat {
+            Chat::Peer(peer) => Self::new(from, (chat.conversation(me), peer.clone()), direct, sealed),
+            Chat::Room(room) => Self::in_room(from, (room.clone(), me.clone()), in_room, sealed),
         }
     }
 

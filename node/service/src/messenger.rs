@@ -1,43 +1,40 @@
-//! The messenger's use cases, which command 98 and the admin API share.
+//! The messenger's features, which command 98 and the admin API share.
+//!
+//! A feature's module holds the inputs, permissions, limits, handlers and events of its operations.
 
 mod access;
+mod accounts;
 pub mod attachments;
 pub mod conversations;
-pub mod devices;
+mod devices;
 mod dispatch;
 mod encryption;
-pub mod events;
+mod events;
 mod history;
 mod invitations;
 mod moderation;
+mod network;
+mod operation;
 mod pins;
 mod push;
 pub mod receipts;
+mod search;
+mod typing;
 
 pub use crate::chat::{Chat, Visibility};
 pub use crate::content::edit_for_others;
 pub use crate::edit::merge_edit;
 pub use dispatch::op_name;
 
-use crate::error::Error;
 use crate::service::Service;
-use tim_core::feature::Feature;
+use std::sync::Arc;
 
-impl Service {
-    /// Fails until the cluster's feature level enables the messenger. It does no I/O.
-    pub fn require_messenger(&self) -> Result<(), Error> {
-        self.require_feature(Feature::Messenger)
-    }
-
-    /// Fails until the cluster's feature level enables encryption and push. It does no I/O.
-    pub fn require_privacy(&self) -> Result<(), Error> {
-        self.require_feature(Feature::Privacy)
-    }
-
-    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
-        match self.runtime.databases.store().features().enables(feature) {
-            true => Ok(()),
-            false => Err(Error::FeatureLevelTooLow(feature.level())),
-        }
+/// Sends the queued events until the process ends.
+#[crate::boxed]
+pub async fn send_events(service: Arc<Service>) {
+    tokio::select! {
+        () = events::send_events(&service) => {}
+        () = pins::send_events(&service) => {}
+        () = receipts::send_events(&service) => {}
     }
 }

@@ -4,15 +4,16 @@
 //! rechecks its audience, and stores the message at the end.
 
 mod audience;
+pub mod input;
 mod shared;
 mod task;
 
-use crate::chat::Chat;
+pub use input::Start;
+
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use shared::Shared;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,15 +28,6 @@ use tokio::sync::oneshot;
 /// How long a drain waits for open streams to be stored, and how often it checks.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
-
-/// A request to start a streamed message.
-#[derive(Debug)]
-pub struct Start {
-    pub chat: Chat,
-    /// The `id` of the stored message. It is not 0.
-    pub id: i64,
-    pub extend: Option<BTreeMap<String, String>>,
-}
 
 /// The writing end of a stream. Dropping it before [`Self::finish`] leaves an incomplete message.
 pub struct Writer {

@@ -226,7 +226,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &m
         "comings and goings",
         comings::run(Arc::clone(&node.comings), inputs),
     );
-    let events = tim_node_service::messenger::events::run(Arc::clone(&node.service));
+    let events = tim_node_service::messenger::send_events(Arc::clone(&node.service));
     supervisor.run("client events", events);
     let profile_events = tim_node_service::profiles::events::run(Arc::clone(&node.service));
     supervisor.run("profile events", profile_events);

@@ -21,7 +21,7 @@ use tim_core::mailbox::{
 };
 use tim_node_runtime::session::Mailbox as SessionInbox;
 use tim_wire::extension::mailbox::{ENTRY_BYTES_MAX, TimMailbox, TimMailboxEntry, TimMailboxInfo};
-use tim_wire::extension::{TimEvent, TimRequest, TimResponse, event, op};
+use tim_wire::extension::{TimEvent, TimRequest, TimResponse, event};
 use tokio::time::Sleep;
 
 /// No more puts are in flight than a mailbox recognises when they are repeated.
@@ -97,10 +97,7 @@ impl<T: Send + 'static> Client<T> {
 
     /// Takes a request, or the reason why it cannot be decoded. [`Self::poll`] starts it.
     pub fn submit(&mut self, tag: T, request: Result<TimRequest, Error>) {
-        let request = request.and_then(|request| match request.op.as_str() {
-            op::MAILBOX_INFO => Ok(None),
-            _ => Request::parse(&request).map(Some),
-        });
+        let request = request.and_then(|request| Request::parse(&request));
         let valid = request.as_ref().ok().and_then(Option::as_ref);
         let turn = self.reserve(valid.map_or(1, |request| self.proofs.cost(request)));
         self.held = Some(Held { tag, request, turn });

@@ -2,16 +2,17 @@
 
 use super::errors::{invalid, refused};
 use crate::error::Error;
+use crate::route::{MailboxOp, Route};
 use aws_lc_rs::digest::{Context, SHA256};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use bytes::Bytes;
 use std::collections::HashSet;
 use tim_core::mailbox::{Key, MailboxId, Operation, Position, Refusal};
 use tim_node_runtime::random;
+use tim_wire::extension::TimRequest;
 use tim_wire::extension::mailbox::{
     ENTRY_BYTES_MAX, ID_LABEL, INVITATION_SECONDS_MAX, TimMailboxRequest, proof_message,
 };
-use tim_wire::extension::{TimRequest, op};
 
 /// The most verified signatures that a connection caches.
 const VERIFIED_MAX: usize = 256;
@@ -91,45 +92,40 @@ fn put(fields: &TimMailboxRequest, key: Option<Key>) -> Result<Operation, Error>
 }
 
 impl Request {
-    pub(super) fn parse(request: &TimRequest) -> Result<Self, Error> {
-        let name = request.op.as_str();
-        if ![
-            op::CREATE_MAILBOX,
-            op::PUT,
-            op::FETCH,
-            op::TRIM,
-            op::DELETE_MAILBOX,
-        ]
-        .contains(&name)
-        {
-            return Err(Error::Invalid(
-                "request.op: not a mailbox operation; send it on another connection, after a login"
-                    .to_owned(),
-            ));
-        }
+    /// Returns `None` for `mailboxInfo`, which has no fields.
+    pub(super) fn parse(request: &TimRequest) -> Result<Option<Self>, Error> {
+        let op = match Route::of(&request.op) {
+            Route::MailboxInfo => return Ok(None),
+            Route::Mailbox(op) => op,
+            Route::Service | Route::DeleteAccount | Route::Stream(_) => {
+                let detail =
+                    "request.op: not a mailbox operation; send it on another connection, after a login";
+                return Err(Error::Invalid(detail.to_owned()));
+            }
+        };
         let empty = TimMailboxRequest::default();
         let fields = request.mailbox.as_ref().unwrap_or(&empty);
         let id = MailboxId(fixed(fields.id.as_ref(), "id")?);
         let key: Key = fixed(fields.key.as_ref(), "key")?;
         let signature = fixed(fields.signature.as_ref(), "signature")?;
         let is_reader = sha256(&[ID_LABEL, &key]) == id.0;
-        let action = match name {
-            op::PUT => Action::Change(put(fields, (!is_reader).then_some(key))?),
+        let action = match op {
+            MailboxOp::Put => Action::Change(put(fields, (!is_reader).then_some(key))?),
             _ if !is_reader => return Err(refused(Refusal::Denied)),
-            op::CREATE_MAILBOX => create(fields)?,
-            op::TRIM => Action::Change(Operation::Trim(position(fields)?)),
-            op::DELETE_MAILBOX => Action::Change(Operation::Delete),
-            _ => Action::Fetch {
+            MailboxOp::Create => create(fields)?,
+            MailboxOp::Trim => Action::Change(Operation::Trim(position(fields)?)),
+            MailboxOp::Delete => Action::Change(Operation::Delete),
+            MailboxOp::Fetch => Action::Fetch {
                 position: position(fields)?,
                 subscribe: fields.subscribe,
             },
         };
-        Ok(Self {
+        Ok(Some(Self {
             id,
             action,
             key,
             signature,
-        })
+        }))
     }
 
     fn fingerprint(&self) -> u128 {

@@ -17,7 +17,7 @@ use tim_core::id::AccountId;
 use tim_core::mailbox::{DAY_SECONDS, MailboxId, PERIOD_DAYS};
 use tim_node_runtime::random;
 use tim_wire::ErrorCode;
-use tim_wire::extension::mailbox::{TOKENS_MAX, TimMailboxRequest, TimMailboxTokens};
+use tim_wire::extension::mailbox::{TOKENS_MAX, TimMailboxTokens};
 use voprf::{BlindedElement, Group as _, Ristretto255, VoprfServer};
 
 type Server = VoprfServer<Ristretto255>;
@@ -87,11 +87,10 @@ impl Mailboxes {
     pub async fn issue_tokens(
         &self,
         account: &AccountId,
-        request: Option<&TimMailboxRequest>,
+        blinded: &[Bytes],
     ) -> Result<TimMailboxTokens, Error> {
         self.require_enabled()?;
-        let blinded = request.and_then(|request| request.blinded.as_deref());
-        let blinded = blinded.filter(|blinded| (1..=TOKENS_MAX).contains(&blinded.len()));
+        let blinded = Some(blinded).filter(|blinded| (1..=TOKENS_MAX).contains(&blinded.len()));
         let decode = |one: &Bytes| BlindedElement::deserialize(one).ok().filter(|_| one.len() == 32);
         let blinded: Vec<BlindedElement<Ristretto255>> = blinded
             .and_then(|blinded| blinded.iter().map(decode).collect())

@@ -1,16 +1,72 @@
-//! Read and write permissions for conversations.
+//! The feature levels and permissions that several features check.
 
-use super::{Chat, Visibility};
+use crate::chat::{Chat, Visibility};
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::sync::Arc;
-use tim_core::conversation::{Refusal, Room, RoomMember};
+use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
 use tim_store::MemberStateId;
 
+/// The guard of the operations that need [`Feature::Credentials`].
+pub(super) fn require_credentials(service: &Service, _: &Principal) -> Result<(), Error> {
+    service.require_feature(Feature::Credentials)
+}
+
 impl Service {
+    /// Fails until the cluster's feature level enables the messenger. It does no I/O.
+    pub fn require_messenger(&self) -> Result<(), Error> {
+        self.require_feature(Feature::Messenger)
+    }
+
+    /// Fails until the cluster's feature level enables encryption and push. It does no I/O.
+    pub fn require_privacy(&self) -> Result<(), Error> {
+        self.require_feature(Feature::Privacy)
+    }
+
+    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
+        match self.runtime.databases.store().features().enables(feature) {
+            true => Ok(()),
+            false => Err(Error::FeatureLevelTooLow(feature.level())),
+        }
+    }
+
+    /// Fails until the feature level allows an operation, and for an address. `operation` is a noun phrase.
+    pub(super) fn require_invitations(
+        &self,
+        principal: &Principal,
+        operation: &'static str,
+    ) -> Result<(), Error> {
+        self.require_feature(Feature::Invitations)?;
+        self.refuse_address(&principal.account, operation)
+    }
+
+    /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that
+    /// administrators share.
+    pub(super) async fn moderated_room(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        operation: RoomOperation,
+    ) -> Result<Arc<Room>, Error> {
+        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(Some(operation)))?;
+        if principal.account != AccountId::system() && found.rank(&principal.account) < Rank::Manager {
+            return Err(Refusal::NotAllowed.into());
+        }
+        Ok(found)
+    }
+
+    /// Checks that the account exists if an administrator acts for it.
+    pub(super) async fn require_administered(&self, principal: &Principal) -> Result<(), Error> {
+        if principal.is_administered {
+            self.accounts.require(&principal.account).await?;
+        }
+        Ok(())
+    }
+
     /// Returns what an account may read: the history that it is entitled to, without the messages that it has cleared.
     pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
         let entitled = self.entitled(account, chat).await?;

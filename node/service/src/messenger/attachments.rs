@@ -2,12 +2,16 @@
 
 mod resume;
 
-use super::{Chat, Visibility};
+use super::access::require_credentials;
+use super::operation::{Declaration, Handler, Reply, declare, guarded};
 use crate::accounts::access::Access;
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
+use crate::chat::{Chat, Visibility};
 use crate::error::{AttachmentError, Error};
+use crate::fields::{Fields, invalid, required};
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::tim;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
@@ -18,7 +22,7 @@ use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
-use tim_wire::extension::{TimAttachment, TimLimits};
+use tim_wire::extension::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::{Tid, TimMessage};
 
 /// The paths on the client port begin with this, and end with a ticket.
@@ -28,6 +32,88 @@ const UPLOAD_PATH_TTL_MS: i64 = 600_000;
 const DOWNLOAD_PATH_TTL_MS: i64 = 3_600_000;
 const NAME_BYTES_MAX: usize = 255;
 const MEDIA_TYPE_BYTES_MAX: usize = 255;
+
+pub(super) enum Request {
+    /// The response also lists the push providers.
+    Info,
+    Upload {
+        chat: Chat,
+        name: String,
+        media_type: String,
+        size: u64,
+    },
+    Download(Chat, Mid),
+    Copy {
+        source: Chat,
+        mid: Mid,
+        target: Chat,
+    },
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::INFO, |_| Ok(Self::Info)),
+        declare(op::UPLOAD, |fields| {
+            Ok(Self::Upload {
+                chat: fields.chat()?,
+                name: required(fields.name.clone(), "name")?,
+                media_type: fields.media_type.clone().unwrap_or_default(),
+                size: size(fields)?,
+            })
+        }),
+        declare(op::DOWNLOAD, |fields| {
+            Ok(Self::Download(fields.chat()?, fields.mid()?))
+        }),
+        guarded(op::COPY_ATTACHMENT, require_credentials, |fields| {
+            let (source, target, mid) = (fields.chat()?, target(fields)?, fields.mid()?);
+            Ok(Self::Copy { source, mid, target })
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let mut response = TimResponse::default();
+        match self {
+            Self::Info => {
+                response.limits = Some(service.limits(principal).await?);
+                response.push = service.push.info();
+            }
+            Self::Upload {
+                chat,
+                name,
+                media_type,
+                size,
+            } => {
+                let upload = service.begin_upload(principal, &chat, &name, &media_type, size);
+                response.attachment = Some(upload.await?);
+            }
+            Self::Download(chat, mid) => {
+                response.attachment = Some(service.download(principal, &chat, mid).await?)
+            }
+            Self::Copy { source, mid, target } => {
+                let copy = service.copy_attachment(principal, (&source, mid), &target);
+                response.attachment = Some(copy.await?);
+            }
+        }
+        Ok(response)
+    }
+}
+
+fn size(fields: &Fields<'_>) -> Result<u64, Error> {
+    let size = required(fields.size, "size")?;
+    u64::try_from(size).map_err(|_| invalid("size", &format!("{size}; must not be negative")))
+}
+
+fn target(fields: &Fields<'_>) -> Result<Chat, Error> {
+    let ids = fields.ids;
+    match (fields.to_peer.as_deref(), fields.to_room.as_deref()) {
+        (peer @ Some(_), None) => tim::account(ids, peer, "request.toPeer").map(Chat::Peer),
+        (None, room @ Some(_)) => tim::room(ids, room, "request.toRoom", Error::Invalid).map(Chat::Room),
+        _ => Err(invalid(
+            "toPeer",
+            "this op requires exactly one of toPeer and toRoom",
+        )),
+    }
+}
 
 /// The permission that a path grants.
 #[derive(Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 mod page;
 mod view;
 
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
 use crate::mentions::is_mention;
@@ -14,7 +15,7 @@ use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::inbox::{Changes, Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
 use tim_store::{InboxDetails, InboxList, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
-use tim_wire::extension::TimResponse;
+use tim_wire::extension::{TimResponse, op};
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
@@ -50,6 +51,28 @@ impl Candidate<'_> {
             },
             has_open_request: self.contact.is_some_and(Contact::is_request),
         }
+    }
+}
+
+pub(super) struct Request {
+    token: Option<String>,
+    limit: u32,
+    with_hidden: bool,
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[declare(op::CONVERSATIONS, |fields| {
+        Ok(Self {
+            token: fields.token.clone(),
+            limit: fields.limit()?,
+            with_hidden: fields.include_hidden == Some(true),
+        })
+    })];
+
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
+        let token = self.token.as_deref();
+        let page = service.conversations(principal, token, self.limit, bytes_max, self.with_hidden);
+        page.await
     }
 }
 
@@ -99,14 +122,6 @@ impl Service {
             }
         }
         page.finish(account, !(pending.is_empty() && loaded.is_empty()))
-    }
-
-    /// Checks that the account exists if an administrator acts for it.
-    pub(super) async fn require_administered(&self, principal: &Principal) -> Result<(), Error> {
-        if principal.is_administered {
-            self.accounts.require(&principal.account).await?;
-        }
-        Ok(())
     }
 
     /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.

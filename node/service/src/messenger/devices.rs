@@ -1,32 +1,59 @@
-//! An account's named devices.
+//! An account's named devices, and their login credentials.
 
+use super::access::require_credentials;
+use super::operation::{Declaration, Handler, Reply, declare, guarded};
 use crate::error::Error;
+use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_wire::extension::TimDevice;
+use tim_node_runtime::databases::Databases;
+use tim_wire::extension::{TimDevice, TimResponse, op};
 
-impl Service {
-    /// Returns the caller's named devices, most recent login first.
-    #[crate::boxed]
-    pub async fn devices(&self, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
-        let list = Box::pin(self.runtime.databases.device_list(&principal.account)).await?;
-        let devices = list.devices().into_iter().map(|(class, device)| TimDevice {
-            id: device.identity.id.clone(),
-            resource: device.identity.resource.clone(),
-            last_login: device.changed_ms.saturating_mul(1_000_000),
-            current: class == principal.class,
-        });
-        Ok(devices.collect())
-    }
+pub(super) enum Request {
+    List,
+    Remove(String),
+    IssueCredential,
+}
 
-    /// Removes one of the caller's devices and logs it out. It can be repeated.
-    #[crate::boxed]
-    pub async fn remove_device(&self, principal: &Principal, id: &str) -> Result<(), Error> {
-        match self.accounts.remove_device(&principal.account, id).await? {
-            true => Ok(()),
-            false => Err(Error::Invalid(
-                "device: the account has no such device; the op \"devices\" lists their IDs".to_owned(),
-            )),
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::DEVICES, |_| Ok(Self::List)),
+        declare(op::REMOVE_DEVICE, |fields| {
+            required(fields.device.clone(), "device").map(Self::Remove)
+        }),
+        guarded(op::DEVICE_CREDENTIAL, require_credentials, |_| {
+            Ok(Self::IssueCredential)
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let mut response = TimResponse::default();
+        match self {
+            Self::List => response.devices = Some(list(&service.runtime.databases, principal).await?),
+            Self::Remove(id) => {
+                if !service.accounts.remove_device(&principal.account, &id).await? {
+                    let detail = "device: the account has no such device; the op \"devices\" lists their IDs";
+                    return Err(Error::Invalid(detail.to_owned()));
+                }
+            }
+            Self::IssueCredential => {
+                let issued = Box::pin(service.accounts.issue_device_credential(principal)).await?;
+                response.expires_at = Some(issued.expires_ms.saturating_mul(1_000_000));
+                response.token = Some(issued.token);
+            }
         }
+        Ok(response)
     }
+}
+
+/// Returns the caller's named devices, most recent login first.
+async fn list(databases: &Databases, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
+    let list = Box::pin(databases.device_list(&principal.account)).await?;
+    let devices = list.devices().into_iter().map(|(class, device)| TimDevice {
+        id: device.identity.id.clone(),
+        resource: device.identity.resource.clone(),
+        last_login: device.changed_ms.saturating_mul(1_000_000),
+        current: class == principal.class,
+    });
+    Ok(devices.collect())
 }

@@ -1,7 +1,10 @@
 //! End-to-end encryption: the key directory, and the keys of conversations. Nodes store key material without parsing it.
 
-use super::Chat;
+mod input;
+
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::rekey::rekey;
+use crate::chat::Chat;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_own;
@@ -13,29 +16,87 @@ use std::collections::{BTreeMap, BTreeSet};
 use tim_core::account_keys::KeysUpdate;
 use tim_core::conversation::{Grants, MemberList, Operation, Refusal, RoomBody, RoomOperation, Standing};
 use tim_core::id::{AccountId, ContentHash, RoomId};
-use tim_core::placement;
+use tim_node_runtime::databases::Databases;
 use tim_store::PutKeys;
-use tim_wire::extension::{TimGrant, TimKeyRecord, TimResponse};
+use tim_wire::extension::{TimGrant, TimKeyRecord, TimResponse, op};
 use tim_wire::{Encoding, WireStruct};
 
 /// An upper bound for the bytes of a response around its records and grants.
 const RESPONSE_OVERHEAD_BYTES: usize = 96;
 
-impl Service {
-    /// Returns the caller's record and vault, and the token for replacing them.
-    pub(super) async fn own_keys(&self, account: &AccountId) -> Result<TimResponse, Error> {
-        let keys = self.runtime.databases.account_keys(account).await?;
-        let records = keys.iter().map(|keys| key_record(account, keys.record.clone()));
-        Ok(TimResponse {
-            records: Some(records.collect()),
-            token: keys.as_ref().map(|keys| keys.version.token()),
-            vault: keys.map(|keys| keys.vault),
-            ..TimResponse::default()
-        })
-    }
+pub(super) enum Request {
+    Keys,
+    PutKeys(KeysUpdate),
+    Records(Vec<AccountId>),
+    Encrypt(Chat),
+    ConversationKeys(Chat),
+    PutMemberList {
+        room: RoomId,
+        list: MemberList,
+        epoch: u64,
+    },
+    PutGrants {
+        chat: Chat,
+        grants: Grants,
+        epoch: u64,
+    },
+    Grants(Chat, Vec<(AccountId, String)>),
+}
 
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::KEYS, |_| Ok(Self::Keys)),
+        declare(op::PUT_KEYS, |fields| {
+            input::keys_update(fields).map(Self::PutKeys)
+        }),
+        declare(op::RECORDS, |fields| input::accounts(fields).map(Self::Records)),
+        declare(op::ENCRYPT, |fields| fields.chat().map(Self::Encrypt)),
+        declare(op::CONVERSATION_KEYS, |fields| {
+            fields.chat().map(Self::ConversationKeys)
+        }),
+        declare(op::PUT_MEMBER_LIST, |fields| {
+            let (room, list, epoch) = (fields.room()?, input::member_list(fields)?, input::epoch(fields)?);
+            Ok(Self::PutMemberList { room, list, epoch })
+        }),
+        declare(op::PUT_GRANTS, |fields| {
+            let (chat, grants, epoch) = (fields.chat()?, input::grants(fields)?, input::epoch(fields)?);
+            Ok(Self::PutGrants { chat, grants, epoch })
+        }),
+        declare(op::GRANTS, |fields| {
+            Ok(Self::Grants(fields.chat()?, input::sessions(fields)?))
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
+        service.require_privacy()?;
+        let (account, mut response) = (&principal.account, TimResponse::default());
+        match self {
+            Self::Keys => response = own_keys(&service.runtime.databases, account).await?,
+            Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
+            Self::Records(accounts) => response = service.key_records(&accounts, bytes_max).await?,
+            Self::Encrypt(chat) => service.encrypt(principal, &chat).await?,
+            Self::ConversationKeys(chat) => response = service.conversation_keys(account, &chat).await?,
+            Self::PutMemberList { room, list, epoch } => {
+                let (target, body) = ((room, account.clone()), (list.to_body(), ContentHash::default()));
+                let draft = Draft::in_room(principal, target, RoomOperation::MemberList, body);
+                service.commit_keys(draft, epoch).await?;
+            }
+            Self::PutGrants { chat, grants, epoch } => {
+                let operations = (Operation::Grants, RoomOperation::Grants);
+                let draft = service.key_draft(principal, &chat, operations, grants.to_body());
+                service.commit_keys(draft.await?, epoch).await?;
+            }
+            Self::Grants(chat, sessions) => {
+                response = service.grants(account, &chat, &sessions, bytes_max).await?
+            }
+        }
+        Ok(response)
+    }
+}
+
+impl Service {
     /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch has one.
-    pub(super) async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
+    async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
         match self.runtime.databases.put_account_keys(account, update).await? {
             PutKeys::Stored {
                 version,
@@ -52,11 +113,7 @@ impl Service {
     }
 
     /// Returns the records that exist, in order, as far as they fit.
-    pub(super) async fn key_records(
-        &self,
-        accounts: &[AccountId],
-        bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
+    async fn key_records(&self, accounts: &[AccountId], bytes_max: usize) -> Reply {
         let failed = self.refresh(accounts, Part::KeyRecord).await?;
         let found = self.runtime.databases.key_records(accounts).await?;
         let unavailable: Vec<String> = (accounts.iter().zip(&found))
@@ -80,7 +137,7 @@ impl Service {
     }
 
     /// Makes a conversation encrypted. It succeeds if the conversation already is.
-    pub(super) async fn encrypt(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
+    async fn encrypt(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         self.check_chat(&principal.account, chat)?;
         if self.accounts.is_address(&principal.account) {
             return Ok(());
@@ -101,11 +158,7 @@ impl Service {
     }
 
     /// Returns what a sender needs to start a session. The response is empty for a plain conversation.
-    pub(super) async fn conversation_keys(
-        &self,
-        account: &AccountId,
-        chat: &Chat,
-    ) -> Result<TimResponse, Error> {
+    async fn conversation_keys(&self, account: &AccountId, chat: &Chat) -> Reply {
         let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
         // The epoch is read first: if the members change before they are read, the home refuses this epoch.
         let mut epoch = databases.key_epoch(&conversation).await?;
@@ -135,49 +188,22 @@ impl Service {
         Ok(response)
     }
 
-    pub(super) async fn put_member_list(
-        &self,
-        principal: &Principal,
-        room: RoomId,
-        list: &MemberList,
-        epoch: u64,
-    ) -> Result<(), Error> {
-        let (target, body) = (
-            (room, principal.account.clone()),
-            (list.to_body(), ContentHash::default()),
-        );
-        let draft = Draft::in_room(principal, target, RoomOperation::MemberList, body);
-        Box::pin(self.commit(draft.with_key_epoch(Some(epoch))))
-            .await
-            .map(drop)
-    }
-
-    pub(super) async fn put_grants(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        grants: &Grants,
-        epoch: u64,
-    ) -> Result<(), Error> {
-        let operations = (Operation::Grants, RoomOperation::Grants);
-        let draft = self
-            .key_draft(principal, chat, operations, grants.to_body())
-            .await?;
-        Box::pin(self.commit(draft.with_key_epoch(Some(epoch))))
-            .await
-            .map(drop)
+    /// Commits a draft unless the conversation's key epoch has changed.
+    async fn commit_keys(&self, draft: Draft, epoch: u64) -> Result<(), Error> {
+        let draft = draft.with_key_epoch(Some(epoch));
+        Box::pin(self.commit(draft)).await.map(drop)
     }
 
     /// Returns the caller's grants in order, as far as they fit, with the records of their senders.
     ///
     /// It needs no membership: a grant is addressed to the caller, and a removed member may still have messages to receive.
-    pub(super) async fn grants(
+    async fn grants(
         &self,
         account: &AccountId,
         chat: &Chat,
         sessions: &[(AccountId, String)],
         bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
+    ) -> Reply {
         let databases = &self.runtime.databases;
         let found = databases
             .grants(&chat.conversation(account), account, sessions)
@@ -218,31 +244,32 @@ impl Service {
         &self,
         principal: &Principal,
         chat: &Chat,
-        (direct, in_room): (Operation, RoomOperation),
+        operations: (Operation, RoomOperation),
         body: Bytes,
     ) -> Result<Draft, Error> {
-        let (account, body) = (&principal.account, (body, ContentHash::default()));
-        let peer = match chat {
-            Chat::Peer(peer) => peer,
-            Chat::Room(room) => {
-                return Ok(Draft::in_room(
-                    principal,
-                    (room.clone(), account.clone()),
-                    in_room,
-                    body,
-                ));
+        let mut draft = Draft::in_chat(principal, chat, operations, body);
+        draft.submission.vouched = match chat {
+            Chat::Room(_) => false,
+            Chat::Peer(peer) if *peer == principal.account => {
+                Box::pin(list_own(&self.runtime.databases, peer)).await?;
+                true
             }
-        };
-        let conversation = placement::direct_conversation(account, peer);
-        let mut draft = Draft::new(principal, (conversation, peer.clone()), direct, body);
-        draft.submission.vouched = if peer == account {
-            Box::pin(list_own(&self.runtime.databases, account)).await?;
-            true
-        } else {
-            Box::pin(self.authorise(principal, peer, None, None)).await?
+            Chat::Peer(peer) => Box::pin(self.authorise(principal, peer, None, None)).await?,
         };
         Ok(draft)
     }
+}
+
+/// Returns the caller's record and vault, and the token for replacing them.
+async fn own_keys(databases: &Databases, account: &AccountId) -> Reply {
+    let keys = databases.account_keys(account).await?;
+    let records = keys.iter().map(|keys| key_record(account, keys.record.clone()));
+    Ok(TimResponse {
+        records: Some(records.collect()),
+        token: keys.as_ref().map(|keys| keys.version.token()),
+        vault: keys.map(|keys| keys.vault),
+        ..TimResponse::default()
+    })
 }
 
 fn key_record(account: &AccountId, record: Bytes) -> TimKeyRecord {

@@ -1,10 +1,10 @@
 //! History with edits and reactions.
 
-mod search;
-
-use super::{Chat, merge_edit};
-use crate::chat::PAGE_MESSAGES_MAX;
+use super::operation::{Declaration, Handler, Reply, declare};
+use crate::chat::{Chat, PAGE_MESSAGES_MAX};
+use crate::edit::merge_edit;
 use crate::error::Error;
+use crate::fields::invalid;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim::stored_message;
@@ -13,61 +13,43 @@ use tim_core::id::{AccountId, ConversationId, Mid};
 use tim_core::inbox::HistoryRange;
 use tim_node_runtime::session::Envelope;
 use tim_store::Annotated;
-use tim_wire::extension::{TimHistoryItem, TimReaction, TimResponse};
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimResponse, op};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// A page ends once its edits and reactions exceed this size.
 const ANNOTATION_BYTES_MAX: usize = 1 << 20;
 /// An upper bound for the bytes of a response around its messages.
-const RESPONSE_OVERHEAD_BYTES: usize = 64;
+pub(super) const RESPONSE_OVERHEAD_BYTES: usize = 64;
 
-impl Service {
-    /// Returns the messages older than `before`, newest first. The first one is returned even if it exceeds `bytes_max`.
-    pub async fn message_history(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        before: Option<Mid>,
-        limit: u32,
-        bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
-        let range = HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1))));
-        self.history_response(principal, chat, range, limit, bytes_max)
-            .await
-    }
+pub(super) struct Request {
+    chat: Chat,
+    range: HistoryRange,
+    limit: u32,
+}
 
-    /// Like [`Self::message_history`], for the messages newer than `after`, oldest first.
-    pub(super) async fn messages_after(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        after: Mid,
-        limit: u32,
-        bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
-        let range = HistoryRange::After(after);
-        self.history_response(principal, chat, range, limit, bytes_max)
-            .await
-    }
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[declare(op::HISTORY, |fields| {
+        let (chat, limit) = (fields.chat()?, fields.limit()?);
+        let range = match (fields.after, fields.optional_mid()?) {
+            (None, before) => HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1)))),
+            (Some(after @ 0..), None) => HistoryRange::After(Mid(after.cast_unsigned())),
+            (Some(_), Some(_)) => return Err(invalid("after", "cannot be combined with mid; omit one")),
+            (Some(after), None) => return Err(invalid("after", &format!("{after}; must not be negative"))),
+        };
+        Ok(Self { chat, range, limit })
+    })];
 
-    #[crate::boxed]
-    async fn history_response(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        range: HistoryRange,
-        limit: u32,
-        bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
+    /// Returns the first message even if it exceeds `bytes_max`.
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let viewer = &principal.account;
-        let visibility = self.readable(viewer, chat).await?;
-        let (conversation, limit) = (chat.conversation(viewer), limit.min(PAGE_MESSAGES_MAX));
-        let (mut entries, is_cut) = self
-            .history_page(&conversation, &visibility, range, limit + 1)
+        let visibility = service.readable(viewer, &self.chat).await?;
+        let (conversation, limit) = (self.chat.conversation(viewer), self.limit.min(PAGE_MESSAGES_MAX));
+        let (mut entries, is_cut) = service
+            .history_page(&conversation, &visibility, self.range, limit + 1)
             .await?;
         let found = entries.len();
         entries.truncate(limit as usize);
-        let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
+        let mut messages = service.annotate(&conversation, viewer, &entries, true).await?;
         messages.truncate(fitting(&messages, bytes_max));
         Ok(TimResponse {
             more: Some(!messages.is_empty() && (is_cut || messages.len() < found)),
@@ -75,7 +57,9 @@ impl Service {
             ..TimResponse::default()
         })
     }
+}
 
+impl Service {
     /// Decodes messages and applies their edits. The result ends early if the annotations are large, and omits damaged messages.
     pub(crate) async fn annotate(
         &self,
@@ -91,7 +75,7 @@ impl Service {
     }
 
     /// Returns an item for each of the first entries, with `None` for a damaged one, and the size of their annotations.
-    async fn annotate_some(
+    pub(super) async fn annotate_some(
         &self,
         conversation: &ConversationId,
         viewer: &AccountId,
@@ -159,7 +143,7 @@ fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
 }
 
 /// Measures an item of a response as JSON, which is the longer encoding.
-fn encoded_bytes(item: &TimHistoryItem) -> usize {
+pub(super) fn encoded_bytes(item: &TimHistoryItem) -> usize {
     item.encode_payload(Encoding::Json).len() + 1
 }
 

@@ -3,9 +3,11 @@
 //! A link is an encrypted ticket, so creating one stores nothing. It names the room's link epoch, which a revocation replaces.
 //! With data centres it is encrypted under their link key, and otherwise under the storage key.
 
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::fields::required;
 use crate::listing::list_room;
 use crate::principal::Principal;
 use crate::rooms::notice;
@@ -19,6 +21,7 @@ use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::{clock, random};
 use tim_wire::ErrorCode;
+use tim_wire::extension::{TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;
@@ -37,6 +40,47 @@ struct Link {
 fn invalid(problem: &str) -> Error {
     let detail = format!("{problem}: ask the room's founder or a manager for a new invitation");
     Error::refused(ErrorCode::PermissionDenied, &INVITATION_INVALID, detail)
+}
+
+pub(super) enum Request {
+    Accept(RoomId),
+    Decline(RoomId),
+    CreateLink { room: RoomId, seconds: i64 },
+    RevokeLinks(RoomId),
+    JoinByLink { token: String },
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::ACCEPT_INVITATION, |fields| fields.room().map(Self::Accept)),
+        declare(op::DECLINE_INVITATION, |fields| fields.room().map(Self::Decline)),
+        declare(op::CREATE_LINK, |fields| {
+            let (room, seconds) = (fields.room()?, required(fields.seconds, "seconds")?);
+            Ok(Self::CreateLink { room, seconds })
+        }),
+        declare(op::REVOKE_LINKS, |fields| fields.room().map(Self::RevokeLinks)),
+        declare(op::JOIN_BY_LINK, |fields| {
+            required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let mut response = TimResponse::default();
+        match self {
+            Self::Accept(room) => service.accept_invitation(principal, &room).await?,
+            Self::Decline(room) => service.decline_invitation(principal, &room).await?,
+            Self::CreateLink { room, seconds } => {
+                let (token, expires_ms) = service.create_link(principal, &room, seconds).await?;
+                response.token = Some(token);
+                response.expires_at = Some(expires_ms.saturating_mul(1_000_000));
+            }
+            Self::RevokeLinks(room) => service.revoke_links(principal, &room).await?,
+            Self::JoinByLink { token } => {
+                response.room = Some(service.join_by_link(principal, &token).await?.to_string());
+            }
+        }
+        Ok(response)
+    }
 }
 
 impl Service {

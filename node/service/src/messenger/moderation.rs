@@ -1,24 +1,26 @@
 //! Moderation: muting members, closing and deleting rooms, and deleting messages and reactions.
 
-use super::Chat;
+use super::operation::{Declaration, Handler, Reply, declare};
+use crate::chat::Chat;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tim::stored_message;
+use crate::tim::{self, stored_message};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use std::sync::Arc;
 use tim_core::conversation::{
-    Operation, Rank, Refusal, Room, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
+    Operation, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
 };
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::REACTION;
+use tim_wire::extension::{TimResponse, op};
 use tim_wire::structs::{message_kind, operation::REVOKE};
 use tim_wire::{Tid, TimMessage};
 
@@ -26,6 +28,57 @@ use tim_wire::{Tid, TimMessage};
 const MUTE_SECONDS_MAX: i64 = 100 * 365 * 86_400;
 /// Removals that are in flight while a room is deleted: enough for a group commit.
 const REMOVALS_AT_ONCE: usize = 64;
+
+pub(super) enum Request {
+    Mute {
+        room: RoomId,
+        member: AccountId,
+        seconds: i64,
+    },
+    Configure(RoomId, RoomConfiguration),
+    RemoveReaction(RoomId, Mid, AccountId),
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::MUTE_MEMBER, |fields| {
+            Ok(Self::Mute {
+                room: fields.room()?,
+                member: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,
+                seconds: required(fields.seconds, "seconds")?,
+            })
+        }),
+        declare(op::CONFIGURE_ROOM, |fields| {
+            let change = RoomConfiguration {
+                closed: fields.closed,
+                history_hidden: fields.history_hidden,
+                announcement: fields.announcement,
+                link_epoch: None,
+            };
+            Ok(Self::Configure(fields.room()?, change))
+        }),
+        declare(op::REMOVE_REACTION, |fields| {
+            let (room, mid) = (fields.room()?, fields.mid()?);
+            let author = tim::account(fields.ids, fields.account.as_deref(), "request.account")?;
+            Ok(Self::RemoveReaction(room, mid, author))
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        match self {
+            Self::Mute {
+                room,
+                member,
+                seconds,
+            } => service.mute_member(principal, &room, &member, seconds).await?,
+            Self::Configure(room, change) => service.configure_room(principal, &room, change).await?,
+            Self::RemoveReaction(room, mid, author) => {
+                service.remove_reaction(principal, (&room, mid), &author).await?;
+            }
+        }
+        Ok(TimResponse::default())
+    }
+}
 
 impl Service {
     /// Stops a member from sending for `seconds`; 0 ends the mute. The principal is a manager or [`Principal::system`].
@@ -74,31 +127,6 @@ impl Service {
             .await
     }
 
-    /// Fails until the feature level allows an operation, and for an address. `operation` is a noun phrase.
-    pub(super) fn require_invitations(
-        &self,
-        principal: &Principal,
-        operation: &'static str,
-    ) -> Result<(), Error> {
-        self.require_feature(Feature::Invitations)?;
-        self.refuse_address(&principal.account, operation)
-    }
-
-    /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that
-    /// administrators share.
-    pub(super) async fn moderated_room(
-        &self,
-        principal: &Principal,
-        room: &RoomId,
-        operation: RoomOperation,
-    ) -> Result<Arc<Room>, Error> {
-        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(Some(operation)))?;
-        if principal.account != AccountId::system() && found.rank(&principal.account) < Rank::Manager {
-            return Err(Refusal::NotAllowed.into());
-        }
-        Ok(found)
-    }
-
     /// Removes a reaction, as if its author had done so. The principal outranks the author, or is [`Principal::system`].
     #[crate::boxed]
     pub async fn remove_reaction(
@@ -115,7 +143,7 @@ impl Service {
         let by = &principal.account;
         // The home refuses the others. It cannot tell a removed reaction from one that has text.
         let is_allowed = *by == AccountId::system() || by == author || found.rank(by) > found.rank(author);
-        if is_allowed && self.is_reaction_removed((room, mid), author).await? {
+        if is_allowed && is_reaction_removed(&self.runtime.databases, (room, mid), author).await? {
             return Ok(());
         }
         let removal = TimMessage {
@@ -134,24 +162,6 @@ impl Service {
             sealed,
         );
         Box::pin(self.commit(draft)).await.map(drop)
-    }
-
-    async fn is_reaction_removed(
-        &self,
-        (room, mid): (&RoomId, Mid),
-        author: &AccountId,
-    ) -> Result<bool, Error> {
-        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
-        let Some(entry) = databases.entry_by_mid(&conversation, mid).await? else {
-            return Ok(false);
-        };
-        let found = databases.annotations(&[(conversation, entry.seq)], 0).await?;
-        let reaction = found
-            .first()
-            .and_then(|found| found.annotations.reactions.get(author));
-        let reaction = reaction.and_then(|reaction| Envelope::open(&reaction.body).ok()?.message().ok());
-        Ok(reaction
-            .is_some_and(|one| one.data_string.unwrap_or_default().is_empty() && one.data_binary.is_none()))
     }
 
     async fn moderate(
@@ -238,4 +248,22 @@ impl Service {
             .await?;
         submit(RoomOperation::Cancel, None).await.map(drop)
     }
+}
+
+async fn is_reaction_removed(
+    databases: &Databases,
+    (room, mid): (&RoomId, Mid),
+    author: &AccountId,
+) -> Result<bool, Error> {
+    let conversation = placement::room_conversation(room);
+    let Some(entry) = databases.entry_by_mid(&conversation, mid).await? else {
+        return Ok(false);
+    };
+    let found = databases.annotations(&[(conversation, entry.seq)], 0).await?;
+    let reaction = found
+        .first()
+        .and_then(|found| found.annotations.reactions.get(author));
+    let reaction = reaction.and_then(|reaction| Envelope::open(&reaction.body).ok()?.message().ok());
+    Ok(reaction
+        .is_some_and(|one| one.data_string.unwrap_or_default().is_empty() && one.data_binary.is_none()))
 }

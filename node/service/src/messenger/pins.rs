@@ -1,14 +1,44 @@
 //! Pinned messages. A pin is only a `mid`, so each reader gets a message only if its own history has it.
 
+use super::events::{COALESCE_FOR, send_changes};
 use super::history::fitting;
-use super::{Chat, Visibility};
+use super::operation::{Declaration, Handler, Reply, declare};
+use crate::chat::{Chat, Visibility};
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{Entry, MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
-use tim_core::id::{AccountId, ContentHash, ConversationId, Mid};
-use tim_wire::extension::TimResponse;
+use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_node_runtime::databases::Databases;
+use tim_wire::extension::{TimResponse, event, op};
+
+pub(super) enum Request {
+    Change(Chat, PinChange),
+    List { chat: Chat, before: Option<Mid> },
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::PIN_MESSAGE, |fields| {
+            let (mid, pinned) = (fields.mid()?, required(fields.pinned, "pinned")?);
+            Ok(Self::Change(fields.chat()?, PinChange { mid, pinned }))
+        }),
+        declare(op::PINS, |fields| {
+            let (before, chat) = (fields.optional_mid()?, fields.chat()?);
+            Ok(Self::List { chat, before })
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
+        match self {
+            Self::Change(chat, change) => service.pin_message(principal, &chat, change).await?,
+            Self::List { chat, before } => return service.pins(principal, &chat, before, bytes_max).await,
+        }
+        Ok(TimResponse::default())
+    }
+}
 
 impl Service {
     /// Pins or unpins a message for all members. In a room, the principal is a manager or [`Principal::system`].
@@ -19,7 +49,7 @@ impl Service {
         chat: &Chat,
         change: PinChange,
     ) -> Result<(), Error> {
-        let account = &principal.account;
+        let (account, databases) = (&principal.account, &self.runtime.databases);
         self.require_invitations(principal, "a pinned message")?;
         self.check_chat(account, chat)?;
         let vouched = self.may_pin(principal, chat).await?;
@@ -29,37 +59,26 @@ impl Service {
                 true => Visibility::all(),
                 false => self.readable(account, chat).await?,
             };
-            if self
-                .messages_at(&conversation, &visibility, &[change.mid])
-                .await?
-                .is_empty()
-            {
+            let found = messages_at(databases, &conversation, &visibility, &[change.mid]).await?;
+            if found.is_empty() {
                 return Err(Refusal::NoSuchMessage.into());
             }
         }
-        let pins = self.runtime.databases.pins(&conversation).await?;
+        let pins = databases.pins(&conversation).await?;
         if pins.contains(&change.mid) == change.pinned {
             return Ok(());
         }
         let mut changes = Vec::new();
         if change.pinned && pins.len() >= MAX_PINS {
             // Erasure and retention leave pins behind, which no client can see and remove.
-            let kept = self.unerased(&conversation, &pins).await?;
+            let kept = unerased(databases, &conversation, &pins).await?;
             let stale = pins.iter().filter(|mid| !kept.contains(mid));
             changes.extend(stale.map(|&mid| PinChange { mid, pinned: false }));
         }
         changes.push(change);
         for change in changes {
-            let body = (change.to_body(), ContentHash::default());
-            let mut draft = match chat {
-                Chat::Room(room) => Draft::in_room(
-                    principal,
-                    (room.clone(), account.clone()),
-                    RoomOperation::Pin,
-                    body,
-                ),
-                Chat::Peer(peer) => Draft::new(principal, (conversation, peer.clone()), Operation::Pin, body),
-            };
+            let operations = (Operation::Pin, RoomOperation::Pin);
+            let mut draft = Draft::in_chat(principal, chat, operations, change.to_body());
             draft.submission.vouched = vouched;
             Box::pin(self.commit(draft)).await?;
         }
@@ -67,19 +86,13 @@ impl Service {
     }
 
     /// Returns the pinned messages below `before` that the principal may read, highest `mid` first.
-    pub(super) async fn pins(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        before: Option<Mid>,
-        bytes_max: usize,
-    ) -> Result<TimResponse, Error> {
+    async fn pins(&self, principal: &Principal, chat: &Chat, before: Option<Mid>, bytes_max: usize) -> Reply {
         self.require_invitations(principal, "a pinned message")?;
         let (viewer, conversation) = (&principal.account, chat.conversation(&principal.account));
         let visibility = self.readable(viewer, chat).await?;
         let mut pins = self.runtime.databases.pins(&conversation).await?;
         pins.retain(|mid| before.is_none_or(|before| *mid < before));
-        let found = self.messages_at(&conversation, &visibility, &pins).await?;
+        let found = messages_at(&self.runtime.databases, &conversation, &visibility, &pins).await?;
         let entries: Vec<Entry> = found.into_iter().map(|(_, entry)| entry).collect();
         let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
         messages.truncate(fitting(&messages, bytes_max));
@@ -98,7 +111,7 @@ impl Service {
         }
         let conversation = chat.conversation(account);
         let pins = self.runtime.databases.pins(&conversation).await?;
-        self.unerased(&conversation, &pins).await
+        unerased(&self.runtime.databases, &conversation, &pins).await
     }
 
     /// Returns whether something other than friendship allows it in a direct conversation.
@@ -117,25 +130,38 @@ impl Service {
             }
         }
     }
+}
 
-    async fn unerased(&self, conversation: &ConversationId, mids: &[Mid]) -> Result<Vec<Mid>, Error> {
-        let found = self.messages_at(conversation, &Visibility::all(), mids).await?;
-        Ok(found.into_iter().map(|(mid, _)| mid).collect())
+async fn unerased(
+    databases: &Databases,
+    conversation: &ConversationId,
+    mids: &[Mid],
+) -> Result<Vec<Mid>, Error> {
+    let found = messages_at(databases, conversation, &Visibility::all(), mids).await?;
+    Ok(found.into_iter().map(|(mid, _)| mid).collect())
+}
+
+/// Returns those of the messages that exist and are visible, in order.
+async fn messages_at(
+    databases: &Databases,
+    conversation: &ConversationId,
+    visibility: &Visibility,
+    mids: &[Mid],
+) -> Result<Vec<(Mid, Entry)>, Error> {
+    let mut found = Vec::new();
+    for mid in mids {
+        let entry = databases.entry_by_mid(conversation, *mid).await?;
+        let entry = entry.filter(|entry| entry.kind.is_message() && visibility.shows(entry));
+        found.extend(entry.map(|entry| (*mid, entry)));
     }
+    Ok(found)
+}
 
-    /// Returns those of the messages that exist and are visible, in order.
-    async fn messages_at(
-        &self,
-        conversation: &ConversationId,
-        visibility: &Visibility,
-        mids: &[Mid],
-    ) -> Result<Vec<(Mid, Entry)>, Error> {
-        let mut found = Vec::new();
-        for mid in mids {
-            let entry = self.runtime.databases.entry_by_mid(conversation, *mid).await?;
-            let entry = entry.filter(|entry| entry.kind.is_message() && visibility.shows(entry));
-            found.extend(entry.map(|entry| (*mid, entry)));
-        }
-        Ok(found)
+/// Sends the `pins` events that commits have queued. Never returns.
+pub(super) async fn send_events(service: &Service) {
+    let runtime = &service.runtime;
+    loop {
+        send_changes(runtime, event::PINS, runtime.databases.pin_changes.take().await).await;
+        tokio::time::sleep(COALESCE_FOR).await;
     }
 }

@@ -1,12 +1,44 @@
 //! Push registrations.
 
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::error::Error;
+use crate::fields::required;
+use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::id::AccountId;
 use tim_core::push::{Change, Provider, Registration};
 use tim_node_runtime::clock;
 use tim_push::Refusal;
 use tim_store::push::DeviceId;
+use tim_wire::extension::{TimResponse, op};
+
+pub(super) enum Request {
+    Register { provider: String, address: String },
+    Unregister,
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::REGISTER_PUSH, |fields| {
+            let provider = required(fields.provider.clone(), "provider")?;
+            let address = required(fields.address.clone(), "address")?;
+            Ok(Self::Register { provider, address })
+        }),
+        declare(op::UNREGISTER_PUSH, |_| Ok(Self::Unregister)),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let (account, class) = (principal.account.clone(), principal.class);
+        let device = DeviceId { account, class };
+        match self {
+            Self::Register { provider, address } => {
+                service.register_push(&device, &provider, &address).await?
+            }
+            Self::Unregister => service.unregister_push(device).await?,
+        }
+        Ok(TimResponse::default())
+    }
+}
 
 impl Service {
     /// Registers a device for push notifications, or renews or replaces its registration.

@@ -1,27 +1,83 @@
 //! An account's own state in a conversation: its read position and receipts, preferences, hiding and clearing.
 
-use super::Chat;
+use super::events::{
+    COALESCE_FOR, CONCURRENCY, attempt, event_of, in_room, members_up_to, send_event, with_peer,
+};
+use super::operation::{Declaration, Handler, Reply, declare};
+use crate::chat::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tim_core::conversation::{Entry, MemberStateChange};
+use futures::StreamExt as _;
+use tim_core::conversation::{Entry, MemberStateChange, Relation, Side};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
+use tim_node_runtime::Runtime;
 use tim_store::{MemberStateId, MemberStateOutcome};
-use tim_wire::extension::{TimReceipt, TimResponse};
+use tim_wire::IdScheme;
+use tim_wire::extension::{TimEvent, TimReceipt, TimResponse, event, op};
 
 /// Maximum receipts in a page.
 pub const PAGE_MAX: u32 = 1_000;
 /// The JSON size of a receipt whose account ID is fully escaped. The rest of a response is smaller.
 const RECEIPT_BYTES_MAX: usize = 6 * MAX_NAME_BYTES + 48;
+/// In larger rooms, `read` goes only to the reader.
+const READ_ROOM_MEMBERS_MAX: u32 = 100;
 
-/// Lowers a page size so that the response has at most `bytes_max` bytes.
-pub(super) fn limit_within(limit: u32, bytes_max: usize) -> u32 {
-    let fitting = (bytes_max / RECEIPT_BYTES_MAX).saturating_sub(1);
-    limit.min(fitting.try_into().unwrap_or(u32::MAX))
+pub(super) enum Request {
+    Read(Chat, Mid),
+    Receipts {
+        chat: Chat,
+        token: Option<String>,
+        limit: u32,
+    },
+    Preferences {
+        chat: Chat,
+        pinned: Option<bool>,
+        muted: Option<bool>,
+    },
+    Hide(Chat, Option<Mid>),
+    Clear(Chat, Mid),
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::READ, |fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
+        declare(op::RECEIPTS, |fields| {
+            let (limit, chat, token) = (fields.limit()?, fields.chat()?, fields.token.clone());
+            Ok(Self::Receipts { chat, token, limit })
+        }),
+        declare(op::PREFERENCES, |fields| {
+            let (chat, pinned, muted) = (fields.chat()?, fields.pinned, fields.muted);
+            Ok(Self::Preferences { chat, pinned, muted })
+        }),
+        declare(op::HIDE, |fields| {
+            Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))
+        }),
+        declare(op::CLEAR_HISTORY, |fields| {
+            Ok(Self::Clear(fields.chat()?, fields.mid()?))
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
+        match self {
+            Self::Read(chat, mid) => service.mark_read(principal, &chat, mid).await?,
+            Self::Receipts { chat, token, limit } => {
+                let fitting = (bytes_max / RECEIPT_BYTES_MAX).saturating_sub(1);
+                let limit = limit.min(fitting.try_into().unwrap_or(u32::MAX));
+                return service.receipts(principal, &chat, token.as_deref(), limit).await;
+            }
+            Self::Preferences { chat, pinned, muted } => {
+                service.set_preferences(principal, &chat, pinned, muted).await?;
+            }
+            Self::Hide(chat, mid) => service.hide(principal, &chat, mid).await?,
+            Self::Clear(chat, mid) => service.clear_history(principal, &chat, mid).await?,
+        }
+        Ok(TimResponse::default())
+    }
 }
 
 impl Service {
@@ -115,7 +171,9 @@ impl Service {
         limit: u32,
     ) -> Result<TimResponse, Error> {
         let after = token.filter(|token| !token.is_empty());
-        let after = after.map(|token| self.last_receipt(token)).transpose()?;
+        let after = after
+            .map(|token| last_receipt(&self.runtime.ids, token))
+            .transpose()?;
         self.require_administered(principal).await?;
         self.require_readable(&principal.account, chat).await?;
         let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
@@ -143,18 +201,17 @@ impl Service {
         })
     }
 
-    /// Decodes a token, which names the last account of the previous page.
-    fn last_receipt(&self, token: &str) -> Result<AccountId, Error> {
-        let id = BASE64
-            .decode(token)
-            .ok()
-            .and_then(|id| String::from_utf8(id).ok());
-        let id = id.filter(|id| self.runtime.ids.is_valid(id) || self.runtime.ids.is_address(id));
-        id.and_then(|id| AccountId::new(id).ok()).ok_or_else(|| {
-            Error::Invalid(
-                "token: not from a page of receipts; omit it to start at the first page".to_owned(),
-            )
-        })
+    /// Queues a `read` event for the reader's sessions and for those who may see its read position.
+    pub fn notify_read(&self, reader: &AccountId, chat: &Chat, mid: Mid) {
+        let advance = |queued: &mut Mid| *queued = mid.max(*queued);
+        if self
+            .events
+            .reads
+            .push((reader.clone(), chat.clone()), advance)
+            .is_none()
+        {
+            self.runtime.metrics.client_events(1, event::READ, "dropped");
+        }
     }
 
     /// Returns whether the state has changed, and the read position to report.
@@ -188,4 +245,60 @@ impl Service {
         };
         Err(Error::Invalid(problem.to_owned()))
     }
+}
+
+/// Decodes a token, which names the last account of the previous page.
+fn last_receipt(ids: &IdScheme, token: &str) -> Result<AccountId, Error> {
+    let id = BASE64
+        .decode(token)
+        .ok()
+        .and_then(|id| String::from_utf8(id).ok());
+    let id = id.filter(|id| ids.is_valid(id) || ids.is_address(id));
+    id.and_then(|id| AccountId::new(id).ok()).ok_or_else(|| {
+        Error::Invalid("token: not from a page of receipts; omit it to start at the first page".to_owned())
+    })
+}
+
+/// Sends the queued `read` events. Never returns.
+pub(super) async fn send_events(service: &Service) {
+    let runtime = &service.runtime;
+    loop {
+        let batch = futures::stream::iter(service.events.reads.take().await);
+        let send = |((reader, chat), mid)| {
+            attempt(
+                runtime,
+                event::READ,
+                Box::pin(send_read(runtime, reader, chat, mid)),
+            )
+        };
+        batch.for_each_concurrent(CONCURRENCY, send).await;
+        tokio::time::sleep(COALESCE_FOR).await;
+    }
+}
+
+async fn send_read(runtime: &Runtime, reader: AccountId, chat: Chat, mid: Mid) -> Result<(), Error> {
+    let event = TimEvent {
+        mid: Some(mid.0.cast_signed()),
+        ..event_of(event::READ, Some(&reader))
+    };
+    let databases = &runtime.databases;
+    let state = databases.conversation_state(&chat.conversation(&reader)).await?;
+    match (chat, state.room) {
+        (Chat::Peer(peer), _) => {
+            let is_blocked = |side| state.relations.get(side) == Relation::Blocked;
+            if peer != reader && !is_blocked(Side::Smaller) && !is_blocked(Side::Larger) {
+                send_event(runtime, vec![peer.clone()], &with_peer(&event, &reader)).await;
+            }
+            send_event(runtime, vec![reader], &with_peer(&event, &peer)).await;
+        }
+        (Chat::Room(_), Some(room)) => {
+            let mut recipients = members_up_to(runtime, &room, READ_ROOM_MEMBERS_MAX).await?;
+            if !recipients.contains(&reader) {
+                recipients = vec![reader];
+            }
+            send_event(runtime, recipients, &in_room(event, &room.id)).await;
+        }
+        (Chat::Room(_), None) => {}
+    }
+    Ok(())
 }

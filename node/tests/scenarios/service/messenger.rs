@@ -6,6 +6,7 @@ use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_node_service::history::{Asked, Of};
 use tim_node_service::messenger::Chat;
+use tim_node_service::route::Route;
 use tim_node_service::{Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::extension::{TimRequest, op};
@@ -48,16 +49,22 @@ async fn pages(
     limit: u32,
     bytes: usize,
 ) -> Vec<Vec<String>> {
-    let (mut pages, mut before) = (Vec::new(), None);
+    let (peer, room) = match chat {
+        Chat::Peer(peer) => (Some(peer.to_string()), None),
+        Chat::Room(room) => (None, Some(room.to_string())),
+    };
+    let mut request = TimRequest {
+        op: op::HISTORY.to_owned(),
+        peer,
+        room,
+        limit: Some(limit.cast_signed()),
+        ..TimRequest::default()
+    };
+    let mut pages = Vec::new();
     loop {
-        let page = service
-            .message_history(of, chat, before, limit, bytes)
-            .await
-            .unwrap();
+        let page = service.extension(of, request.clone(), bytes).await.unwrap();
         let items = page.messages.unwrap();
-        before = items
-            .last()
-            .map(|item| Mid(item.message.mid.unwrap().cast_unsigned()));
+        request.mid = items.last().map(|item| item.message.mid.unwrap());
         pages.push(
             items
                 .into_iter()
@@ -103,6 +110,21 @@ async fn everything_new_needs_the_feature_level() {
         too_low
     );
     assert_eq!(service.delete_room(&room).await.err(), too_low);
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_operation_has_a_declaration() {
+    let (service, _node) = start().await;
+    let alice = user(&service, "alice").await;
+    for op in op::ALL.iter().filter(|op| Route::of(op) == Route::Service) {
+        let request = TimRequest {
+            op: (*op).to_owned(),
+            ..TimRequest::default()
+        };
+        let error = service.extension(&alice, request, usize::MAX).await.err();
+        let is_unknown = matches!(&error, Some(Error::Invalid(text)) if text.starts_with("request.op: "));
+        assert!(!is_unknown, "no feature declares {op}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,9 +8,10 @@ use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
 use tim_node_service::accounts::{Asker, blocks};
+use tim_node_service::route::Route;
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
-use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 
@@ -36,19 +37,17 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let Some(live) = &mut connection.live else { return };
     live.learn(&connection.edge, frame);
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
-    super::after_outcomes(connection, move |connection| {
-        if request.op == op::DELETE_ACCOUNT {
-            return delete_account(connection, call, request);
-        }
-        if [op::START_MESSAGE, op::APPEND_MESSAGE, op::FINISH_MESSAGE].contains(&call.op) {
+    super::after_outcomes(connection, move |connection| match Route::of(&request.op) {
+        Route::DeleteAccount => delete_account(connection, call, request),
+        Route::Stream(step) => {
             let respond: streamed::Respond =
                 Box::new(|connection, result| call.respond(connection, result.map_err(Refusal::from)));
-            return streamed::begin(connection, request, respond);
+            streamed::begin(connection, step, request, respond);
         }
-        connection.call(
+        Route::Service | Route::MailboxInfo | Route::Mailbox(_) => connection.call(
             |service, principal| async move { service.extension(&principal, request, bytes_max).await },
             |connection, result| call.respond(connection, result.map_err(Refusal::from)),
-        );
+        ),
     });
 }
 

@@ -9,7 +9,8 @@ use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::CloseReason;
 use tim_node_service::mailboxes::{Client, Output};
-use tim_wire::extension::{COMMAND, op, response_frame};
+use tim_node_service::route::Route;
+use tim_wire::extension::{COMMAND, response_frame};
 use tim_wire::{ClientFrame, Command, Encoding};
 
 /// The largest frame, which holds an entry in base64.
@@ -40,7 +41,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let (call, request) = Call::decode(frame);
     if !request
         .as_ref()
-        .is_ok_and(|request| request.op == op::MAILBOX_INFO)
+        .is_ok_and(|request| Route::of(&request.op) == Route::MailboxInfo)
     {
         return connection.out.close(CloseReason::Unauthenticated);
     }

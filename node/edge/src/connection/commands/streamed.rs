@@ -6,10 +6,10 @@ use futures::{FutureExt as _, StreamExt as _};
 use std::collections::HashMap;
 use std::task::{Context, Poll};
 use tim_catalogue::protocol::STREAM_INTERRUPTED;
-use tim_node_service::messenger::Chat;
-use tim_node_service::streamed::{Start, Writer};
-use tim_node_service::{Error, tim};
-use tim_wire::extension::{COMMAND, TimRequest, TimResponse, op, response_frame};
+use tim_node_service::Error;
+use tim_node_service::route::{Route, StreamStep};
+use tim_node_service::streamed::{Writer, input};
+use tim_wire::extension::{COMMAND, TimRequest, TimResponse, response_frame};
 use tim_wire::{ClientFrame, ErrorCode, WireStruct as _};
 
 /// The request ID of a piece that needs a response only if it fails.
@@ -44,7 +44,8 @@ pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bo
         return false;
     };
     let request = TimRequest::decode_payload(&frame.payload, frame.encoding).ok();
-    let Some(request) = request.filter(|request| request.op == op::APPEND_MESSAGE) else {
+    let is_piece = |request: &TimRequest| Route::of(&request.op) == Route::Stream(StreamStep::Append);
+    let Some(request) = request.filter(is_piece) else {
         return false;
     };
     let writer = request.message_id.and_then(|id| writers.open.get_mut(&id));
@@ -59,61 +60,39 @@ pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bo
 }
 
 /// Runs any of the three requests.
-pub(super) fn begin(connection: &mut Connection, request: TimRequest, respond: Respond) {
-    let message_id = match request.message_id {
-        Some(0) | None => {
-            return respond(
-                connection,
-                Err(invalid("messageId", "this op requires a non-zero ID")),
-            );
+pub(super) fn begin(connection: &mut Connection, step: StreamStep, request: TimRequest, respond: Respond) {
+    let id = match input::message_id(&request) {
+        Ok(id) => id,
+        Err(error) => return respond(connection, Err(error)),
+    };
+    let writers = connection.writers.as_ref();
+    let result = match (step, writers.and_then(|writers| writers.open.get(&id))) {
+        (StreamStep::Start, Some(earlier)) if !earlier.has_ended() => {
+            let detail = "request.messageId: a message with this ID is open already";
+            Err(Error::Invalid(detail.to_owned()))
         }
-        Some(id) => id,
-    };
-    if request.op == op::START_MESSAGE {
-        return start(connection, (message_id, request), respond);
-    }
-    let Some(writer) = connection
-        .writers
-        .as_ref()
-        .and_then(|writers| writers.open.get(&message_id))
-    else {
-        let detail = "request.messageId: no such message is open on this connection; begin with startMessage";
-        return respond(
-            connection,
-            Err(Error::refused(ErrorCode::NotExist, &STREAM_INTERRUPTED, detail)),
-        );
-    };
-    let is_finish = request.op == op::FINISH_MESSAGE;
-    let result = match is_finish {
-        true => offset(&request).and_then(|length| writer.finish(length)),
-        false => append(writer, &request),
+        (StreamStep::Start, _) => return start(connection, (id, request), respond),
+        (StreamStep::Append, Some(writer)) => append(writer, &request),
+        (StreamStep::Finish, Some(writer)) => {
+            input::offset(&request).and_then(|length| writer.finish(length))
+        }
+        (StreamStep::Append | StreamStep::Finish, None) => {
+            let detail =
+                "request.messageId: no such message is open on this connection; begin with startMessage";
+            Err(Error::refused(ErrorCode::NotExist, &STREAM_INTERRUPTED, detail))
+        }
     };
     match result {
-        Ok(()) if is_finish => respond_when_stored(connection, (message_id, request.id), respond),
+        Ok(()) if step == StreamStep::Finish => respond_when_stored(connection, (id, request.id), respond),
         Ok(()) if request.id == UNACKNOWLEDGED => {}
         result => respond(connection, result.map(|()| success(request.id))),
     }
 }
 
 fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond: Respond) {
-    let runtime = &connection.edge.runtime;
-    let earlier = connection
-        .writers
-        .as_ref()
-        .and_then(|writers| writers.open.get(&id));
-    let chat = match (&request.peer, &request.room) {
-        _ if earlier.is_some_and(|writer| !writer.has_ended()) => {
-            Err(invalid("messageId", "a message with this ID is open already"))
-        }
-        (Some(peer), None) => tim::account(&runtime.ids, Some(peer), "request.peer").map(Chat::Peer),
-        (None, Some(room)) => {
-            tim::room(&runtime.ids, Some(room), "request.room", Error::Invalid).map(Chat::Room)
-        }
-        _ => Err(invalid("peer", "this op requires exactly one of peer and room")),
-    };
-    let (response, extend) = (success(request.id), request.extend);
-    let start = match chat {
-        Ok(chat) => Start { chat, id, extend },
+    let (runtime, response) = (&connection.edge.runtime, success(request.id));
+    let start = match input::start(&runtime.ids, id, request) {
+        Ok(start) => start,
         Err(error) => return respond(connection, Err(error)),
     };
     let open_max = runtime.config.streamed_messages.streams_per_account_max as usize;
@@ -155,14 +134,8 @@ fn respond_when_stored(connection: &mut Connection, (message_id, request_id): (i
 }
 
 fn append(writer: &Writer, request: &TimRequest) -> Result<(), Error> {
-    let missing = |field| invalid(field, "missing; this op requires it");
-    let offset = offset(request)?.ok_or_else(|| missing("offset"))?;
-    writer.append(offset, request.text.as_deref().ok_or_else(|| missing("text"))?)
-}
-
-fn offset(request: &TimRequest) -> Result<Option<usize>, Error> {
-    let offset = request.offset.map(usize::try_from).transpose();
-    offset.map_err(|_| invalid("offset", "must not be negative"))
+    let (offset, text) = input::piece(request)?;
+    writer.append(offset, text)
 }
 
 fn success(request_id: i64) -> TimResponse {
@@ -170,8 +143,4 @@ fn success(request_id: i64) -> TimResponse {
         id: Some(request_id),
         ..TimResponse::default()
     }
-}
-
-fn invalid(field: &str, problem: &str) -> Error {
-    Error::Invalid(format!("request.{field}: {problem}"))
 }

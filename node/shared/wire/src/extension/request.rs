@@ -107,112 +107,124 @@ wire_struct! {
 pub mod op {
     //! Values of `TimRequest.op`.
 
-    /// Returns the server's `limits` and `push` providers.
-    pub const INFO: &str = "info";
-    /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest activity.
-    pub const CONVERSATIONS: &str = "conversations";
-    /// Returns `messages`, newest first, with their edits and reactions.
-    pub const HISTORY: &str = "history";
-    /// Advances the caller's read position to `mid`.
-    pub const READ: &str = "read";
-    /// Returns the read positions of a conversation's members.
-    pub const RECEIPTS: &str = "receipts";
-    /// Sets `pinned` or `muted` for the caller.
-    pub const PREFERENCES: &str = "preferences";
-    /// Sends a `typing` event to the other members.
-    pub const TYPING: &str = "typing";
-    /// Stops an `account` from sending to a `room` for `seconds`.
-    pub const MUTE_MEMBER: &str = "muteMember";
-    /// Sets `closed`, `historyHidden` or `announcement` of a `room`.
-    pub const CONFIGURE_ROOM: &str = "configureRoom";
-    /// Returns an `attachment` with the path to `PUT` its content to.
-    pub const UPLOAD: &str = "upload";
-    /// Returns the `attachment` of the message `mid`, with the path to `GET` its content from.
-    pub const DOWNLOAD: &str = "download";
-    /// Returns the caller's named `devices`.
-    pub const DEVICES: &str = "devices";
-    /// Deletes a named `device` and ends its session.
-    pub const REMOVE_DEVICE: &str = "removeDevice";
-    /// Returns the caller's key record in `records`, its `vault`, and a `token` for `putKeys`.
-    pub const KEYS: &str = "keys";
-    /// Replaces the caller's `record` and `vault` if they are unchanged since `token`, and returns the new `token`.
-    pub const PUT_KEYS: &str = "putKeys";
-    /// Returns the key `records` of `accounts`.
-    pub const RECORDS: &str = "records";
-    /// Makes a conversation encrypted, which is final.
-    pub const ENCRYPT: &str = "encrypt";
-    /// Returns a conversation's key `epoch` and `members`, and a room's `founder` and `memberList`.
-    pub const CONVERSATION_KEYS: &str = "conversationKeys";
-    /// Stores the founder's signed `memberList` of a `room`.
-    pub const PUT_MEMBER_LIST: &str = "putMemberList";
-    /// Stores the `header` and `boxes` of one of the caller's sessions.
-    pub const PUT_GRANTS: &str = "putGrants";
-    /// Returns the caller's `grants` for `sessions`, and the `records` of their senders.
-    pub const GRANTS: &str = "grants";
-    /// Registers or renews this device for push notifications.
-    pub const REGISTER_PUSH: &str = "registerPush";
-    /// Deletes this device's push registration.
-    pub const UNREGISTER_PUSH: &str = "unregisterPush";
-    /// Deletes the caller's account.
-    pub const DELETE_ACCOUNT: &str = "deleteAccount";
-    /// Returns the `network`, with the caller's address if it has one.
-    pub const NETWORK: &str = "network";
-    /// Returns the hosts of the address or invitation in `peer`.
-    pub const FIND_ADDRESS: &str = "findAddress";
-    /// Makes this cluster a host of the address in `record`, owned by the caller.
-    pub const JOIN_NETWORK: &str = "joinNetwork";
-    /// Hands the caller's address over to the remaining host in `record`.
-    pub const LEAVE_NETWORK: &str = "leaveNetwork";
-    /// Returns a single-use login `token` for the caller's address.
-    pub const ADDRESS_TOKEN: &str = "addressToken";
-    /// Returns the `messages` that contain `text`, newest first, from one conversation or from all of the caller's.
-    pub const SEARCH: &str = "search";
-    /// Removes a conversation from the caller's list until it has a message after `mid`.
-    pub const HIDE: &str = "hide";
-    /// Hides the messages up to `mid` from the caller, which is final.
-    pub const CLEAR_HISTORY: &str = "clearHistory";
-    /// Pins or unpins the message `mid` for all members of the conversation.
-    pub const PIN_MESSAGE: &str = "pinMessage";
-    /// Returns a conversation's pinned `messages`.
-    pub const PINS: &str = "pins";
-    /// Removes the reaction of an `account` from the message `mid` of a `room`.
-    pub const REMOVE_REACTION: &str = "removeReaction";
-    /// Joins a `room` that the caller is invited to.
-    pub const ACCEPT_INVITATION: &str = "acceptInvitation";
-    /// Discards the caller's invitation to a `room`.
-    pub const DECLINE_INVITATION: &str = "declineInvitation";
-    /// Returns a `token` that admits its holders to a `room` until `expiresAt`.
-    pub const CREATE_LINK: &str = "createLink";
-    /// Invalidates every link to a `room`.
-    pub const REVOKE_LINKS: &str = "revokeLinks";
-    /// Joins the room of a link's `token`, and returns the `room`.
-    pub const JOIN_BY_LINK: &str = "joinByLink";
-    /// Returns the `account` whose login name is exactly `name`.
-    pub const FIND_ACCOUNT: &str = "findAccount";
-    /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it is removed.
-    pub const DEVICE_CREDENTIAL: &str = "deviceCredential";
-    /// Returns an `attachment` for `toPeer` or `toRoom` that has the content of the message `mid` and needs no upload.
-    pub const COPY_ATTACHMENT: &str = "copyAttachment";
-    /// Starts the streamed message `messageId` in a conversation.
-    pub const START_MESSAGE: &str = "startMessage";
-    /// Adds `text` at `offset` to the streamed message `messageId`. With the request `id` 0, only an error gets a response.
-    pub const APPEND_MESSAGE: &str = "appendMessage";
-    /// Stores the streamed message `messageId`, and returns its `mid`.
-    pub const FINISH_MESSAGE: &str = "finishMessage";
-    /// Returns `mailboxTokens` for the `blinded` IDs. The only mailbox operation that needs a login.
-    pub const MAILBOX_TOKENS: &str = "mailboxTokens";
-    /// Returns `mailboxInfo`, and dedicates a connection without a login to mailboxes.
-    pub const MAILBOX_INFO: &str = "mailboxInfo";
-    /// Creates a mailbox with a `token`.
-    pub const CREATE_MAILBOX: &str = "createMailbox";
-    /// Appends `data` to a mailbox.
-    pub const PUT: &str = "put";
-    /// Returns the `mailbox` with its entries after `position`.
-    pub const FETCH: &str = "fetch";
-    /// Deletes a mailbox's entries up to `position`.
-    pub const TRIM: &str = "trim";
-    /// Deletes a mailbox, which is final.
-    pub const DELETE_MAILBOX: &str = "deleteMailbox";
+    /// Declares a constant for each operation, and the list of all.
+    macro_rules! operations {
+        ($($(#[$doc:meta])* $constant:ident = $name:literal;)*) => {
+            $($(#[$doc])* pub const $constant: &str = $name;)*
+
+            /// Every operation, in the order in which the error for an unknown one lists them.
+            pub const ALL: &[&str] = &[$($constant),*];
+        };
+    }
+
+    operations! {
+        /// Returns the server's `limits` and `push` providers.
+        INFO = "info";
+        /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest activity.
+        CONVERSATIONS = "conversations";
+        /// Returns `messages`, newest first, with their edits and reactions.
+        HISTORY = "history";
+        /// Advances the caller's read position to `mid`.
+        READ = "read";
+        /// Returns the read positions of a conversation's members.
+        RECEIPTS = "receipts";
+        /// Sets `pinned` or `muted` for the caller.
+        PREFERENCES = "preferences";
+        /// Sends a `typing` event to the other members.
+        TYPING = "typing";
+        /// Stops an `account` from sending to a `room` for `seconds`.
+        MUTE_MEMBER = "muteMember";
+        /// Sets `closed`, `historyHidden` or `announcement` of a `room`.
+        CONFIGURE_ROOM = "configureRoom";
+        /// Returns an `attachment` with the path to `PUT` its content to.
+        UPLOAD = "upload";
+        /// Returns the `attachment` of the message `mid`, with the path to `GET` its content from.
+        DOWNLOAD = "download";
+        /// Returns the caller's named `devices`.
+        DEVICES = "devices";
+        /// Deletes a named `device` and ends its session.
+        REMOVE_DEVICE = "removeDevice";
+        /// Returns the caller's key record in `records`, its `vault`, and a `token` for `putKeys`.
+        KEYS = "keys";
+        /// Replaces the caller's `record` and `vault` if they are unchanged since `token`, and returns the new `token`.
+        PUT_KEYS = "putKeys";
+        /// Returns the key `records` of `accounts`.
+        RECORDS = "records";
+        /// Makes a conversation encrypted, which is final.
+        ENCRYPT = "encrypt";
+        /// Returns a conversation's key `epoch` and `members`, and a room's `founder` and `memberList`.
+        CONVERSATION_KEYS = "conversationKeys";
+        /// Stores the founder's signed `memberList` of a `room`.
+        PUT_MEMBER_LIST = "putMemberList";
+        /// Stores the `header` and `boxes` of one of the caller's sessions.
+        PUT_GRANTS = "putGrants";
+        /// Returns the caller's `grants` for `sessions`, and the `records` of their senders.
+        GRANTS = "grants";
+        /// Deletes the caller's account.
+        DELETE_ACCOUNT = "deleteAccount";
+        /// Registers or renews this device for push notifications.
+        REGISTER_PUSH = "registerPush";
+        /// Deletes this device's push registration.
+        UNREGISTER_PUSH = "unregisterPush";
+        /// Returns the `network`, with the caller's address if it has one.
+        NETWORK = "network";
+        /// Returns the hosts of the address or invitation in `peer`.
+        FIND_ADDRESS = "findAddress";
+        /// Makes this cluster a host of the address in `record`, owned by the caller.
+        JOIN_NETWORK = "joinNetwork";
+        /// Hands the caller's address over to the remaining host in `record`.
+        LEAVE_NETWORK = "leaveNetwork";
+        /// Returns a single-use login `token` for the caller's address.
+        ADDRESS_TOKEN = "addressToken";
+        /// Returns the `messages` that contain `text`, newest first, from one conversation or from all of the caller's.
+        SEARCH = "search";
+        /// Removes a conversation from the caller's list until it has a message after `mid`.
+        HIDE = "hide";
+        /// Hides the messages up to `mid` from the caller, which is final.
+        CLEAR_HISTORY = "clearHistory";
+        /// Pins or unpins the message `mid` for all members of the conversation.
+        PIN_MESSAGE = "pinMessage";
+        /// Returns a conversation's pinned `messages`.
+        PINS = "pins";
+        /// Removes the reaction of an `account` from the message `mid` of a `room`.
+        REMOVE_REACTION = "removeReaction";
+        /// Joins a `room` that the caller is invited to.
+        ACCEPT_INVITATION = "acceptInvitation";
+        /// Discards the caller's invitation to a `room`.
+        DECLINE_INVITATION = "declineInvitation";
+        /// Returns a `token` that admits its holders to a `room` until `expiresAt`.
+        CREATE_LINK = "createLink";
+        /// Invalidates every link to a `room`.
+        REVOKE_LINKS = "revokeLinks";
+        /// Joins the room of a link's `token`, and returns the `room`.
+        JOIN_BY_LINK = "joinByLink";
+        /// Returns the `account` whose login name is exactly `name`.
+        FIND_ACCOUNT = "findAccount";
+        /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it is removed.
+        DEVICE_CREDENTIAL = "deviceCredential";
+        /// Returns an `attachment` for `toPeer` or `toRoom` that has the content of the message `mid` and needs no upload.
+        COPY_ATTACHMENT = "copyAttachment";
+        /// Starts the streamed message `messageId` in a conversation.
+        START_MESSAGE = "startMessage";
+        /// Adds `text` at `offset` to the streamed message `messageId`. With the request `id` 0, only an error gets a response.
+        APPEND_MESSAGE = "appendMessage";
+        /// Stores the streamed message `messageId`, and returns its `mid`.
+        FINISH_MESSAGE = "finishMessage";
+        /// Returns `mailboxTokens` for the `blinded` IDs. The only mailbox operation that needs a login.
+        MAILBOX_TOKENS = "mailboxTokens";
+        /// Returns `mailboxInfo`, and dedicates a connection without a login to mailboxes.
+        MAILBOX_INFO = "mailboxInfo";
+        /// Creates a mailbox with a `token`.
+        CREATE_MAILBOX = "createMailbox";
+        /// Appends `data` to a mailbox.
+        PUT = "put";
+        /// Returns the `mailbox` with its entries after `position`.
+        FETCH = "fetch";
+        /// Deletes a mailbox's entries up to `position`.
+        TRIM = "trim";
+        /// Deletes a mailbox, which is final.
+        DELETE_MAILBOX = "deleteMailbox";
+    }
 }
 
 /// Omits every field that names an account or holds users' text.

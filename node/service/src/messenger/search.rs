@@ -1,8 +1,10 @@
 //! Searches an account's messages by reading its history in small slices. [`tim_core::inbox::search`] orders the matches.
 
-use super::{RESPONSE_OVERHEAD_BYTES, encoded_bytes};
+use super::history::{RESPONSE_OVERHEAD_BYTES, encoded_bytes};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
+use crate::fields::required;
 use crate::principal::Principal;
 use crate::search_limits;
 use crate::service::Service;
@@ -14,7 +16,7 @@ use tim_core::conversation::Refusal;
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::search::{Cursor, Needle, Position, Search, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
-use tim_wire::extension::{TimHistoryItem, TimResponse};
+use tim_wire::extension::{TimHistoryItem, TimResponse, op};
 use tokio::time::Instant;
 
 /// The longest text to search for.
@@ -26,7 +28,33 @@ const SLICE_BYTES: usize = 128 << 10;
 const TOKEN_ENTRY_BYTES: usize = 36;
 const TOKEN_OVERHEAD_BYTES: usize = 64;
 
-/// What a request may still spend.
+pub(super) struct Request {
+    /// `None` for all conversations.
+    chat: Option<Chat>,
+    text: String,
+    token: Option<String>,
+    limit: u32,
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[declare(op::SEARCH, |fields| {
+        let is_named = fields.peer.is_some() || fields.room.is_some();
+        Ok(Self {
+            chat: is_named.then(|| fields.chat()).transpose()?,
+            text: required(fields.text.clone(), "text")?,
+            token: fields.token.clone(),
+            limit: fields.limit()?,
+        })
+    })];
+
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
+        let token = self.token.as_deref();
+        let page = service.search(principal, self.chat, &self.text, token, self.limit, bytes_max);
+        page.await
+    }
+}
+
+/// The remaining budget of a request.
 struct Budget {
     deadline: Instant,
     messages: u32,

@@ -1,0 +1,72 @@
+//! Operations on accounts: finding one by name, issuing its mailbox tokens, and deleting it.
+
+use super::access::require_credentials;
+use super::operation::{Declaration, Handler, Reply, declare, guarded};
+use crate::accounts::Asker;
+use crate::error::Error;
+use crate::fields::required;
+use crate::principal::Principal;
+use crate::service::Service;
+use bytes::Bytes;
+use tim_catalogue::protocol::NO_SUCH_OBJECT;
+use tim_wire::ErrorCode;
+use tim_wire::extension::{TimRequest, TimResponse, op};
+
+pub(super) enum Request {
+    Find { name: String, domain: Option<String> },
+    MailboxTokens { blinded: Vec<Bytes> },
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        guarded(op::FIND_ACCOUNT, require_credentials, |fields| {
+            let (name, domain) = (required(fields.name.clone(), "name")?, fields.domain.clone());
+            Ok(Self::Find { name, domain })
+        }),
+        declare(op::MAILBOX_TOKENS, |fields| {
+            let blinded = fields.mailbox.as_ref().and_then(|given| given.blinded.clone());
+            let blinded = blinded.unwrap_or_default();
+            Ok(Self::MailboxTokens { blinded })
+        }),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let mut response = TimResponse::default();
+        match self {
+            Self::Find { name, domain } => {
+                let found = service.accounts.find_by_name(principal, &name, domain.as_deref());
+                let account = Box::pin(found).await?.ok_or_else(|| {
+                    let detail = "no account has this login name: check its spelling and its domain";
+                    Error::refused(ErrorCode::NotExist, &NO_SUCH_OBJECT, detail)
+                })?;
+                response.account = Some(account.as_str().to_owned());
+            }
+            Self::MailboxTokens { blinded } => {
+                let tokens = service.mailboxes.issue_tokens(&principal.account, &blinded);
+                response.mailbox_tokens = Some(tokens.await?);
+            }
+        }
+        Ok(response)
+    }
+}
+
+impl Service {
+    /// Runs a `deleteAccount` request. After sending the response, the adapter must close the account's sessions with
+    /// [`crate::accounts::blocks::tell_deleted`].
+    #[crate::boxed]
+    pub async fn delete_account(
+        &self,
+        principal: &Principal,
+        asker: Asker,
+        request: &TimRequest,
+    ) -> Result<TimResponse, Error> {
+        self.require_privacy()?;
+        let password = required(request.password.as_deref(), "password")?;
+        let name = request.name.as_deref();
+        self.accounts.delete_own(principal, asker, name, password).await?;
+        Ok(TimResponse {
+            id: Some(request.id),
+            ..TimResponse::default()
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! The operations on addresses and their hosts. [`crate::network`] implements them.
+
+use super::operation::{Declaration, Handler, Reply, guarded};
+use crate::error::Error;
+use crate::fields::{invalid, required};
+use crate::principal::Principal;
+use crate::service::Service;
+use bytes::Bytes;
+use tim_core::id::RoomId;
+use tim_federation::{Address, RoomName};
+use tim_wire::extension::{TimResponse, op};
+
+/// The most contacts, and the most rooms, in a `joinNetwork` request.
+const SOURCES_MAX: usize = 256;
+
+pub(super) enum Request {
+    Status,
+    Find {
+        address: String,
+    },
+    Join {
+        record: Bytes,
+        proof: Bytes,
+        sources: (Vec<Address>, Vec<RoomName>),
+    },
+    Leave {
+        record: Bytes,
+    },
+    Token,
+}
+
+impl Handler for Request {
+    const OPERATIONS: &[Declaration<Self>] = &[
+        guarded(op::NETWORK, require_network, |_| Ok(Self::Status)),
+        guarded(op::FIND_ADDRESS, require_network, |fields| {
+            required(fields.peer.clone(), "peer").map(|address| Self::Find { address })
+        }),
+        guarded(op::JOIN_NETWORK, require_owner, |fields| {
+            let room = |text: &str| RoomName::of(&RoomId::new(text).ok()?);
+            Ok(Self::Join {
+                record: required(fields.record.clone(), "record")?,
+                proof: required(fields.proof.clone(), "proof")?,
+                sources: (
+                    sources(fields.accounts.as_deref(), "accounts", |text| text.parse().ok())?,
+                    sources(fields.rooms.as_deref(), "rooms", room)?,
+                ),
+            })
+        }),
+        guarded(op::LEAVE_NETWORK, require_owner, |fields| {
+            required(fields.record.clone(), "record").map(|record| Self::Leave { record })
+        }),
+        guarded(op::ADDRESS_TOKEN, require_owner, |_| Ok(Self::Token)),
+    ];
+
+    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+        let (account, mut response) = (&principal.account, TimResponse::default());
+        match self {
+            Self::Status => response.network = Some(service.network_status(account).await?),
+            Self::Find { address } => response.network = Some(service.find_address(&address).await?),
+            Self::Join {
+                record,
+                proof,
+                sources,
+            } => {
+                Box::pin(service.join_network(account, (&record, &proof), sources)).await?;
+                response.network = Some(service.network_status(account).await?);
+            }
+            Self::Leave { record } => {
+                Box::pin(service.leave_network(account, &record)).await?;
+                response.network = Some(service.network_status(account).await?);
+            }
+            Self::Token => response.token = Some(service.address_token(account).await?),
+        }
+        Ok(response)
+    }
+}
+
+fn require_network(service: &Service, _: &Principal) -> Result<(), Error> {
+    service.require_network().map(drop)
+}
+
+/// Only a local account can own an address.
+fn require_owner(service: &Service, principal: &Principal) -> Result<(), Error> {
+    service.require_network()?;
+    service.refuse_address(&principal.account, "joining, leaving or requesting a token")
+}
+
+fn sources<T>(texts: Option<&[String]>, field: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>, Error> {
+    let texts = texts.unwrap_or_default();
+    if texts.len() > SOURCES_MAX {
+        let problem = format!(
+            "{} items; at most {SOURCES_MAX}, so repeat the request for the rest",
+            texts.len()
+        );
+        return Err(invalid(field, &problem));
+    }
+    let parsed: Option<Vec<T>> = texts.iter().map(|text| parse(text)).collect();
+    parsed.ok_or_else(|| invalid(field, "contains an ID that is not valid across clusters"))
+}
