@@ -52,7 +52,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
         of(|node| plain(node.streams.figures.subscriptions.load(Ordering::Relaxed))),
     );
     observe_u64(&names::WEBHOOK_LAG, of(|node| plain(node.webhooks.lag_seconds())));
-    observe_u64(&names::RETENTION_ENDED, of(walks));
+    observe_u64(&names::RETENTION_ENDED, of(retention_scans));
     observe_u64(&names::QUEUE_LENGTH, of(queues));
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
     observe_u64(&names::PARTITION_EPOCH_METRIC, of(epochs));
@@ -104,7 +104,7 @@ fn seconds(node: &Arc<Layers>, metric: &names::Metric, read: fn(&Layers) -> f64)
 }
 
 fn passwords(node: &Layers) -> Readings {
-    let (own, others) = node.service.accounts.remembered.counts();
+    let (own, others) = node.service.accounts.password_cache.counts();
     let of = |source: &'static str, count: u64| (count, vec![attribute(&names::PASSWORD_SOURCE, source)]);
     vec![of("node", own), of("owners", others)]
 }
@@ -115,7 +115,7 @@ fn queues(node: &Layers) -> Readings {
     vec![
         of("home", figures.waiting.load(Ordering::Relaxed)),
         of("engine", figures.inputs.load(Ordering::Relaxed)),
-        of("login_events", node.comings.login_queue().0),
+        of("login_events", node.presence_notifier.login_queue().0),
     ]
 }
 
@@ -123,7 +123,7 @@ fn queue_limits(node: &Layers) -> Readings {
     let of = |name: &'static str, limit: u64| (limit, vec![attribute(&names::QUEUE_NAME, name)]);
     vec![
         of("home", u64::from(node.config.limits.home_queue_max)),
-        of("login_events", node.comings.login_queue().1),
+        of("login_events", node.presence_notifier.login_queue().1),
     ]
 }
 
@@ -141,8 +141,8 @@ fn epochs(node: &Layers) -> Readings {
         .collect()
 }
 
-fn walks(node: &Layers) -> Readings {
-    let ended = node.walks.ended().into_iter();
+fn retention_scans(node: &Layers) -> Readings {
+    let ended = node.retention_scans.ended().into_iter();
     let ended = ended.filter(|(name, _)| node.databases.is_open(name));
     let reading = ended.map(|(name, at)| {
         let database = attribute(&names::DATABASE_NAME, name.as_str().to_owned());

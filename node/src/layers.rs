@@ -13,8 +13,8 @@ use tim_node_edge::Edge;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::listener::ListenersTls;
 use tim_node_service::Service;
-use tim_node_service::comings::Comings;
-use tim_node_service::retention::Walks;
+use tim_node_service::presence_notifier::PresenceNotifier;
+use tim_node_service::retention::ScanStats;
 use tim_node_service::webhooks::Webhooks;
 use tokio::time::Instant;
 
@@ -23,9 +23,9 @@ pub(crate) struct Layers {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) service: Arc<Service>,
     pub(crate) edge: Arc<Edge>,
-    pub(crate) comings: Arc<Comings>,
+    pub(crate) presence_notifier: Arc<PresenceNotifier>,
     pub(crate) webhooks: Arc<Webhooks>,
-    pub(crate) walks: Arc<Walks>,
+    pub(crate) retention_scans: Arc<ScanStats>,
     pub(crate) config_hash: String,
     pub(crate) started: Instant,
     pub(crate) membership: Membership,

@@ -15,7 +15,7 @@ use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
 use tim_node_service::Service;
 use tim_node_service::accounts::{blocks, deletion, online};
-use tim_node_service::online_news::News;
+use tim_node_service::presence_feed::PresenceChange;
 use tim_peer::online::{OnlinePart, list_reply};
 use tim_peer::{passwords, presence, relays};
 use tim_proto::peer::v1 as peer;
@@ -293,7 +293,7 @@ impl Passwords for Services {
     ) -> Result<Response<peer::RememberReply>, Status> {
         caller(&request)?;
         let tags = passwords::tags(&request.into_inner()).ok_or_else(malformed)?;
-        self.service.accounts.remembered.keep(tags);
+        self.service.accounts.password_cache.store_for_peers(tags);
         Ok(Response::new(peer::RememberReply {}))
     }
 
@@ -303,7 +303,7 @@ impl Passwords for Services {
     ) -> Result<Response<peer::IsRememberedReply>, Status> {
         caller(&request)?;
         let tag = passwords::tag(&request.into_inner()).ok_or_else(malformed)?;
-        let remembered = self.service.accounts.remembered.keeps(&tag);
+        let remembered = self.service.accounts.password_cache.holds_for_peers(&tag);
         Ok(Response::new(peer::IsRememberedReply { remembered }))
     }
 }
@@ -414,8 +414,8 @@ impl Delivery for Services {
         request: Request<peer::WatchOnlineRequest>,
     ) -> Result<Response<Self::WatchOnlineStream>, Status> {
         caller(&request)?;
-        let news = self.service.online_news.of_this_node();
-        Ok(Response::new(ReceiverStream::new(online_news(news))))
+        let news = self.service.presence_feed.subscribe_local();
+        Ok(Response::new(ReceiverStream::new(presence_stream(news))))
     }
 
     async fn list_online(
@@ -436,7 +436,9 @@ impl Delivery for Services {
 }
 
 /// Streams this node's presence events to a peer. The stream ends if the peer falls behind.
-fn online_news(mut news: broadcast::Receiver<News>) -> mpsc::Receiver<Result<peer::OnlineNews, Status>> {
+fn presence_stream(
+    mut news: broadcast::Receiver<PresenceChange>,
+) -> mpsc::Receiver<Result<peer::OnlineNews, Status>> {
     let (told, heard) = mpsc::channel(NEWS_WAITING_MAX);
     tokio::spawn(async move {
         loop {
@@ -444,7 +446,7 @@ fn online_news(mut news: broadcast::Receiver<News>) -> mpsc::Receiver<Result<pee
                 () = told.closed() => return,
                 news = news.recv() => news,
             };
-            let Ok(News { account, online }) = news else {
+            let Ok(PresenceChange { account, online }) = news else {
                 return;
             };
             let account = account.as_str().to_owned();

@@ -22,7 +22,7 @@ use tim_core::stream::Frame;
 use tim_node_runtime::random;
 use tim_node_runtime::session::{Input, Mailbox};
 use tim_node_service::Service;
-use tim_node_service::online_news::{News, Watcher};
+use tim_node_service::presence_feed::{PresenceChange, Watcher};
 use tim_wire::server_api::{
     AdmAck, AdmSubBean, AdmSubOnlineBean, AuthBean, SocketFrame, socket_answer, socket_command,
 };
@@ -112,7 +112,7 @@ struct Talk {
 /// The next event on a connection.
 enum Happened {
     Frame(Option<Result<Message, axum::Error>>),
-    News(Option<News>),
+    News(Option<PresenceChange>),
     Posted(Vec<Input>),
     TooLate,
 }
@@ -231,7 +231,7 @@ impl Talk {
             SocketFrame::Subscribe(bean) if bean.sub_type == Some(ONLINE) => {
                 let observed = Observed::begin(Interface::WebSocket, "watch_online");
                 self.watcher
-                    .get_or_insert_with(|| Watcher::new(&self.service.online_news));
+                    .get_or_insert_with(|| Watcher::new(&self.service.presence_feed));
                 observed.end(&self.service, None);
                 Ok(())
             }
@@ -351,7 +351,7 @@ fn refusal(code: ErrorCode) -> AdmAck {
     }
 }
 
-fn told(news: &News) -> Bytes {
+fn told(news: &PresenceChange) -> Bytes {
     let bean = AdmSubOnlineBean {
         node: Some(news.account.as_str().to_owned()),
         status: Some(if news.online { HAS_COME } else { HAS_GONE }),

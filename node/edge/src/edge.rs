@@ -9,7 +9,7 @@ use tim_core::session;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::backlog::Backlog;
 use tim_node_runtime::listener::Admission;
-use tim_node_service::comings::Comings;
+use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::{Service, Throttle};
 
 /// The client port's limits, timers and handles.
@@ -17,7 +17,7 @@ use tim_node_service::{Service, Throttle};
 pub struct Edge {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) service: Arc<Service>,
-    pub(crate) comings: Arc<Comings>,
+    pub(crate) presence_notifier: Arc<PresenceNotifier>,
     /// Counts connections against their limits.
     pub admission: Arc<Admission>,
     pub(crate) session_config: Arc<session::Config>,
@@ -34,7 +34,7 @@ pub struct Edge {
 
 impl Edge {
     /// Creates the state from the runtime's configuration.
-    pub fn new(service: Arc<Service>, comings: Arc<Comings>) -> Self {
+    pub fn new(service: Arc<Service>, presence_notifier: Arc<PresenceNotifier>) -> Self {
         let runtime = Arc::clone(&service.runtime);
         let (config, limits) = (&runtime.config, &runtime.config.limits);
         Self {
@@ -48,7 +48,7 @@ impl Edge {
             small_readers: SmallReaders::default(),
             runtime,
             service,
-            comings,
+            presence_notifier,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::net::IpAddr;
 use tim_node_service::Error;
-use tim_node_service::accounts::{Accounts, Asker};
+use tim_node_service::accounts::{Accounts, Requester};
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
 /// Handles `/tim2`. Commands other than register and token get an empty response, as in upstream tim.
@@ -43,7 +43,7 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
 }
 
 async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
-    let verified = Box::pin(accounts.verify(auth, Asker::client(from)));
+    let verified = Box::pin(accounts.verify(auth, Requester::client(from)));
     let Some(verified) = verified.await? else {
         return Err(Refusal::plain(ErrorCode::NoPass, Error::WrongPassword.name()));
     };

@@ -17,7 +17,7 @@ use tim_node_runtime::metrics::Metrics;
 /// Maximum addresses tracked per limit.
 const ADDRESSES_MAX: u64 = 100_000;
 /// An idle meter has refilled after this time at any rate per minute, and is evicted.
-const REMEMBERED: Duration = Duration::from_secs(90);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// One rate limit, with a meter per address.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl AddressRate {
             rate: Rate::per_minute(value),
             meters: Cache::builder()
                 .max_capacity(ADDRESSES_MAX)
-                .time_to_idle(REMEMBERED)
+                .time_to_idle(IDLE_TIMEOUT)
                 .build(),
         }
     }

@@ -13,7 +13,7 @@ use tim_node_runtime::{Runtime, clock};
 use tokio::sync::OnceCell;
 
 /// How long an audience is cached.
-pub(crate) const KNOWN_FOR: Duration = Duration::from_secs(1);
+pub(crate) const AUDIENCE_TTL: Duration = Duration::from_secs(1);
 /// Maximum cached rooms. In further rooms, each sender does its own lookup.
 const ROOMS_MAX: u64 = 256;
 /// Members per presence lookup.
@@ -32,7 +32,7 @@ pub(crate) struct Audience {
 
 impl Default for Audiences {
     fn default() -> Self {
-        Self(ExpiringCache::new(ROOMS_MAX, KNOWN_FOR))
+        Self(ExpiringCache::new(ROOMS_MAX, AUDIENCE_TTL))
     }
 }
 

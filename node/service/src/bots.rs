@@ -1,6 +1,6 @@
 //! Requests that carry a bot's credential instead of belonging to a session.
 
-use crate::accounts::Asker;
+use crate::accounts::Requester;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
@@ -15,7 +15,7 @@ impl Service {
     pub async fn authenticate_bot(&self, token: &str, from: IpAddr) -> Result<Principal, Error> {
         let holder = self
             .accounts
-            .verify_bot_credential(token, Asker::client(from))
+            .verify_bot_credential(token, Requester::client(from))
             .await?;
         let sender = Sender::new(Tid {
             domain: holder.domain,

@@ -18,7 +18,7 @@ const WAITING_MAX: u32 = 1_000;
 
 /// The conversation whose history is read.
 #[derive(Debug)]
-pub enum Of {
+pub enum HistoryScope {
     /// The direct conversation with an account.
     Peer(AccountId),
     /// A room, as a member sees it.
@@ -29,12 +29,12 @@ pub enum Of {
 
 /// The requested page of a history.
 #[derive(Debug, Clone, Copy)]
-pub struct Asked {
+pub struct PageRange {
     range: HistoryRange,
     limit: u32,
 }
 
-impl Asked {
+impl PageRange {
     /// Values below 1 leave a bound unset. The message number `newest` takes precedence over `not_after_ns`, in Unix
     /// nanoseconds.
     pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
@@ -69,20 +69,20 @@ impl Service {
     pub async fn history(
         &self,
         viewer: &AccountId,
-        of: &Of,
-        asked: Asked,
+        scope: &HistoryScope,
+        wanted: PageRange,
         with_reactions: bool,
     ) -> Result<Vec<TimHistoryItem>, Error> {
-        let conversation = match of {
-            Of::Peer(peer) => placement::direct_conversation(viewer, peer),
-            Of::Room(room) | Of::AnyRoom(room) => placement::room_conversation(room),
+        let conversation = match scope {
+            HistoryScope::Peer(peer) => placement::direct_conversation(viewer, peer),
+            HistoryScope::Room(room) | HistoryScope::AnyRoom(room) => placement::room_conversation(room),
         };
-        let visibility = match of {
-            Of::Room(room) => self.readable(viewer, &Chat::Room(room.clone())).await?,
-            Of::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
-            Of::AnyRoom(_) => Visibility::all(),
+        let visibility = match scope {
+            HistoryScope::Room(room) => self.readable(viewer, &Chat::Room(room.clone())).await?,
+            HistoryScope::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
+            HistoryScope::AnyRoom(_) => Visibility::all(),
         };
-        let page = self.history_page(&conversation, &visibility, asked.range, asked.limit);
+        let page = self.history_page(&conversation, &visibility, wanted.range, wanted.limit);
         let (entries, _) = page.await?;
         self.annotate(&conversation, viewer, &entries, with_reactions)
             .await

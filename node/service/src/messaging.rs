@@ -77,7 +77,7 @@ impl Service {
                 Some(mid) => Some(Box::pin(self.was_sent_within_room(sender, to, mid)).await),
                 None => None,
             },
-            has_policy: self.accounts.users.judge_messages(),
+            has_policy: self.accounts.users.decides_messaging(),
         };
         match authorisation::basis(request) {
             Basis::Friendship => return Ok(false),

@@ -13,18 +13,18 @@ use tim_store::{Keep, Retention};
 use tim_telemetry::{Counter, attribute, counter, names};
 
 /// How often to check for new databases and changes of ownership.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Mean backoff after a failed page.
 const RETRY_MS: u64 = 5_000;
 
 /// The metrics of the retention scans.
 #[derive(Debug)]
-pub struct Walks {
+pub struct ScanStats {
     removed: Counter,
     ended: Mutex<BTreeMap<DatabaseName, u64>>,
 }
 
-impl Default for Walks {
+impl Default for ScanStats {
     fn default() -> Self {
         Self {
             removed: counter(&names::RETENTION_REMOVED),
@@ -33,7 +33,7 @@ impl Default for Walks {
     }
 }
 
-impl Walks {
+impl ScanStats {
     /// Returns when this node last completed a scan of each database, in Unix seconds.
     pub fn ended(&self) -> Vec<(DatabaseName, u64)> {
         self.ended.lock().clone().into_iter().collect()
@@ -61,53 +61,53 @@ fn retention(config: &tim_config::Retention) -> Retention {
 
 /// Scans until the process ends.
 #[crate::boxed]
-pub async fn run(runtime: Arc<Runtime>, walks: Arc<Walks>) {
+pub async fn run(runtime: Arc<Runtime>, stats: Arc<ScanStats>) {
     let retention = retention(&runtime.config.storage.retention);
     if !retention.is_on() {
         // No retention limit is set.
         return std::future::pending().await;
     }
-    let mut walked = BTreeSet::new();
+    let mut scanned = BTreeSet::new();
     loop {
         // Databases may be added while the node runs.
         for database in runtime.databases.migrated() {
-            if walked.insert(database.clone()) {
-                tokio::spawn(Box::pin(walk(
+            if scanned.insert(database.clone()) {
+                tokio::spawn(Box::pin(scan(
                     Arc::clone(&runtime),
-                    Arc::clone(&walks),
+                    Arc::clone(&stats),
                     database,
                     retention,
                 )));
             }
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn walk(runtime: Arc<Runtime>, walks: Arc<Walks>, name: DatabaseName, retention: Retention) {
+async fn scan(runtime: Arc<Runtime>, stats: Arc<ScanStats>, name: DatabaseName, retention: Retention) {
     let config = &runtime.config.storage.retention;
-    let mut behind = None;
+    let mut position = None;
     loop {
         if !runtime.owns(&[b"retention\0", name.as_bytes()].concat())
             || runtime.databases.trouble_at(&name).is_some()
         {
-            behind = None;
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            position = None;
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
-        let page = runtime.databases.trim_page(&name, &retention, behind).await;
+        let page = runtime.databases.trim_page(&name, &retention, position).await;
         let wait_ms = match page {
-            Ok(walked) => {
-                if walked.removed > 0 {
+            Ok(scanned) => {
+                if scanned.removed > 0 {
                     let database = attribute(&names::DATABASE_NAME, name.as_str().to_owned());
-                    walks.removed.add(walked.removed, &[database]);
+                    stats.removed.add(scanned.removed, &[database]);
                 }
-                behind = walked.next;
-                if behind.is_some() {
+                position = scanned.next;
+                if position.is_some() {
                     config.pause_millis
                 } else {
                     let now = u64::try_from(clock::wall_ms() / 1_000).unwrap_or(0);
-                    walks.ended.lock().insert(name.clone(), now);
+                    stats.ended.lock().insert(name.clone(), now);
                     random::jittered_ms(config.interval_seconds * 1_000)
                 }
             }

@@ -6,9 +6,9 @@ use crate::audience::Audiences;
 use crate::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
 use crate::mailboxes::Mailboxes;
-use crate::online_news::OnlineNews;
 use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
+use crate::presence_feed::PresenceFeed;
 use crate::push::Push;
 use crate::relationship_rates::RelationshipRates;
 use crate::search_limits::SearchLimits;
@@ -25,7 +25,7 @@ pub struct Service {
     pub runtime: Arc<Runtime>,
     pub accounts: Arc<Accounts>,
     pub attachments: Arc<Attachments>,
-    pub online_news: Arc<OnlineNews>,
+    pub presence_feed: Arc<PresenceFeed>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
@@ -47,7 +47,7 @@ impl Service {
         Self {
             accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
-            online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
+            presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             send_hook: SendHook::start(&runtime),

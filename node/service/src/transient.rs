@@ -2,7 +2,7 @@
 //!
 //! A [`Route`] is valid for one second, so a stream costs one lookup per second, and the end of a friendship takes effect within it.
 
-use crate::audience::{Audience, KNOWN_FOR};
+use crate::audience::{AUDIENCE_TTL, Audience};
 use crate::command::Transient;
 use crate::draft::address;
 use crate::error::Error;
@@ -59,7 +59,7 @@ impl Service {
             }
         };
         Ok(Route {
-            until: since.plus_ms(KNOWN_FOR.as_millis() as u64),
+            until: since.plus_ms(AUDIENCE_TTL.as_millis() as u64),
             vouched: relay.vouched,
             sessions,
             without,

@@ -38,7 +38,7 @@ use tim_node_runtime::{Addresses, Handles, Runtime, engine, redis_presence, stre
 use tim_node_service::accounts::Accounts;
 use tim_node_service::push::Push;
 use tim_node_service::webhooks::Webhooks;
-use tim_node_service::{Service, comings, webhooks};
+use tim_node_service::{Service, presence_notifier, webhooks};
 use tim_store::{Announce, StorageKeys, Store, StoreConfig};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
@@ -119,22 +119,22 @@ pub(super) async fn build(
     )
     .await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
-    let (comings, coming_inputs) = comings::channel(&service, &webhooks);
+    let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Layers {
-        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
+        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))),
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),
         config_hash: config_hash(&runtime.config),
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
         backups: backups(&runtime, &service),
-        walks: Arc::default(),
+        retention_scans: Arc::default(),
         foreign_key_at_ms: AtomicU64::new(0),
         tls: tls.clone(),
         runtime,
         service,
-        comings,
+        presence_notifier,
         webhooks,
         membership,
         trust,
@@ -145,7 +145,7 @@ pub(super) async fn build(
     let running = Running {
         inputs,
         stream_inputs,
-        coming_inputs,
+        presence_inputs,
         drain_inputs,
         map: node.databases.map(),
         handshaker,

@@ -17,8 +17,10 @@ use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
-use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
-use tim_node_service::{attachments, comings, online_news, outbox, push, retention, webhooks};
+use tim_node_service::accounts::{
+    blocks, deletion, device_limits, password_cache, revocation, token_sessions,
+};
+use tim_node_service::{attachments, outbox, presence_feed, presence_notifier, push, retention, webhooks};
 use tokio::net::TcpListener;
 
 /// Grace period for peers' calls at shutdown.
@@ -28,7 +30,7 @@ const PEER_GRACE: Duration = Duration::from_millis(500);
 pub(super) struct Running {
     pub(super) inputs: engine::Inputs,
     pub(super) stream_inputs: streams::Inputs,
-    pub(super) coming_inputs: comings::Inputs,
+    pub(super) presence_inputs: presence_notifier::Inputs,
     pub(super) drain_inputs: drain::DrainInputs,
     pub(super) map: Arc<PartitionMap>,
     pub(super) handshaker: Handshaker,
@@ -47,7 +49,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         sessions: Arc::clone(&node.sessions),
         databases: Arc::clone(&node.databases),
         peers: Arc::clone(&node.peers),
-        comings: node.comings.clone(),
+        comings: node.presence_notifier.clone(),
         metrics: Arc::clone(&node.metrics),
         limits: node.config.limits.clone(),
         devices: device_limits(&node.config.sessions),
@@ -80,7 +82,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     supervisor.run("control", watchers::control(Arc::clone(node)));
     supervisor.run("environment", watchers::environment(Arc::clone(node)));
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
-    run_service_tasks(node, running.coming_inputs, supervisor);
+    run_service_tasks(node, running.presence_inputs, supervisor);
     supervisor.run("migrations", migrations::run(Arc::clone(&node.runtime)));
     let key_file = storage_key::follow(Arc::clone(&node.runtime), Arc::clone(&node.rotation));
     supervisor.run("storage key file", key_file);
@@ -221,10 +223,10 @@ fn drain_parts(node: &Layers) -> Arc<drain::Parts> {
     })
 }
 
-fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
+fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supervisor: &mut Supervisor) {
     supervisor.run(
         "comings and goings",
-        comings::run(Arc::clone(&node.comings), inputs),
+        presence_notifier::run(Arc::clone(&node.presence_notifier), inputs),
     );
     let events = tim_node_service::messenger::send_events(Arc::clone(&node.service));
     supervisor.run("client events", events);
@@ -235,9 +237,9 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &m
     supervisor.run("push", push::run(Arc::clone(&node.service.push)));
     supervisor.run(
         "online news",
-        online_news::follow(Arc::clone(&node.service.online_news)),
+        presence_feed::follow(Arc::clone(&node.service.presence_feed)),
     );
-    let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.walks));
+    let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans));
     supervisor.run("retention", in_phase(node, Phase::replicates, retention));
     let sweep = attachments::sweep::run(Arc::clone(&node.service.attachments));
     supervisor.run("attachments", Box::pin(sweep));
@@ -252,5 +254,5 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &m
     );
     let rekeys = Arc::clone(&node.service).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
-    supervisor.run("remembered passwords", remembered::run(accounts()));
+    supervisor.run("remembered passwords", password_cache::run(accounts()));
 }

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use tim_catalogue::{Report, administration as causes};
 use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
 use tim_node_runtime::random;
-use tim_node_service::accounts::{Asker, credentials};
+use tim_node_service::accounts::{Requester, credentials};
 use tim_node_service::address_rate::AddressRate;
 use tim_node_service::{Error, Service};
 use tokio::sync::Semaphore;
@@ -282,7 +282,7 @@ impl Access {
         let stored = user.map(|user| user.configured.password_hash.clone());
         let fits = service
             .accounts
-            .fits(Asker::client(from), password.to_owned(), stored);
+            .verify_hash(Requester::client(from), password.to_owned(), stored);
         if fits.await?
             && let Some(user) = user
         {

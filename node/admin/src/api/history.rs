@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::id::Mid;
-use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
+use tim_node_service::history::{HistoryScope, PageRange};
 use tim_wire::extension::TimHistoryItem;
 use utoipa::{IntoParams, ToSchema};
 
@@ -83,7 +83,7 @@ pub(super) struct History {
 }
 
 impl Part {
-    fn asked(&self) -> Result<HistoryAsked, Problem> {
+    fn asked(&self) -> Result<PageRange, Problem> {
         let number = |field: &str, text: &Option<String>| {
             let text = text.as_deref().unwrap_or("0");
             let number: u64 = text
@@ -98,7 +98,7 @@ impl Part {
             return Err(Problem::field("limit", &format!("{limit}; valid: 1 to 100")));
         }
         let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        let asked = HistoryAsked::new(signed(newest), Some(signed(until_ns)), i64::from(limit));
+        let asked = PageRange::new(signed(newest), Some(signed(until_ns)), i64::from(limit));
         match (
             &self.after,
             self.newest.is_some() || self.until_unix_millis.is_some(),
@@ -160,7 +160,7 @@ pub(super) async fn of_accounts(
     let peer = operations::account("peer", &peer)?;
     let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
     let work = async move {
-        let with = HistoryOf::Peer(peer.clone());
+        let with = HistoryScope::Peer(peer.clone());
         service.accounts.require(&account).await?;
         let messages = Box::pin(service.history(&account, &with, asked, true)).await?;
         // Distinguish a misspelt ID from an empty history.

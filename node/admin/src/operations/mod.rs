@@ -15,7 +15,7 @@ use tim_core::stream::{Form, Operation, Outcome};
 use tim_node_runtime::{clock, random};
 use tim_node_service::accounts::blocks::BlockError;
 use tim_node_service::accounts::online::{LoggedOut, SentAs};
-use tim_node_service::accounts::{Asker, LoginName, Verified, blocks, online, revocation};
+use tim_node_service::accounts::{LoginName, Requester, Verified, blocks, online, revocation};
 use tim_node_service::{self as service, Body, Error, Principal, Service, profiles, tim};
 use tim_store::Account;
 use tim_wire::{ClientFrame, Command, ConnectionId, LoginToken, Tid, TimAuth, TimMessage, TimUserBean};
@@ -72,12 +72,12 @@ pub(super) fn credentials(name: String, password: String, domain: Option<String>
 }
 
 pub(super) async fn register(service: Arc<Service>, auth: TimAuth) -> Result<AccountId, Problem> {
-    Ok(Box::pin(service.accounts.create(&auth, Asker::Administrator)).await?)
+    Ok(Box::pin(service.accounts.create(&auth, Requester::Administrator)).await?)
 }
 
 /// Returns the account that a login name and password belong to.
 pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
-    Ok(Box::pin(service.accounts.verify(auth, Asker::Administrator)).await?)
+    Ok(Box::pin(service.accounts.verify(auth, Requester::Administrator)).await?)
 }
 
 pub(super) async fn find(service: &Service, name: &LoginName) -> Result<Account, Problem> {
@@ -103,7 +103,7 @@ pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<Ti
     if let Some(found) = found.map_err(Problem::database)? {
         return Ok(profiles::profile(&found));
     }
-    let is_elsewhere = Box::pin(service.accounts.is_elsewhere(account)).await?;
+    let is_elsewhere = Box::pin(service.accounts.is_external_user(account)).await?;
     is_elsewhere
         .then(TimUserBean::default)
         .ok_or_else(Problem::no_such_account)

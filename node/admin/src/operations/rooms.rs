@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tim_core::conversation::{Operation, Room, RoomOperation, Standing};
 use tim_core::id::{AccountId, RoomId, VirtualRoomId};
 use tim_core::stream::Operation as StreamOperation;
-use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
+use tim_node_service::history::{HistoryScope, PageRange};
 use tim_node_service::{Command, Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::{TimMessage, TimRoomBean};
@@ -200,8 +200,8 @@ pub(crate) async fn banned(service: &Service, room: &RoomId) -> Result<Vec<Accou
 pub(crate) async fn history(
     service: Arc<Service>,
     of: AccountId,
-    with: HistoryOf,
-    asked: HistoryAsked,
+    with: HistoryScope,
+    asked: PageRange,
 ) -> Result<Vec<TimMessage>, Problem> {
     service.accounts.require(&of).await?;
     let items = Box::pin(service.history(&of, &with, asked, false)).await?;
@@ -212,10 +212,10 @@ pub(crate) async fn history(
 pub(crate) async fn room_history(
     service: Arc<Service>,
     room: RoomId,
-    asked: HistoryAsked,
+    asked: PageRange,
 ) -> Result<Vec<TimHistoryItem>, Problem> {
     let founder = find(&service, &room).await?.founder.clone();
-    let of = HistoryOf::AnyRoom(room);
+    let of = HistoryScope::AnyRoom(room);
     Ok(Box::pin(service.history(&founder, &of, asked, true)).await?)
 }
 

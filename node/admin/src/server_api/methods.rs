@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tim_core::id::{AccountId, SessionId};
 use tim_node_service::accounts::password_change::{Change, PasswordChange};
-use tim_node_service::accounts::{Asker, online};
+use tim_node_service::accounts::{Requester, online};
 use tim_node_service::{Principal, Service, tim};
 use tim_wire::frame::client_frame;
 use tim_wire::server_api::{
@@ -190,7 +190,7 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
             old,
             new,
         };
-        let changed = service.accounts.change_password(Asker::Administrator, change);
+        let changed = service.accounts.change_password(Requester::Administrator, change);
         Ok(Box::pin(changed).await?)
     };
     match caller.change("change_password", Some(&whose), work).await? {

@@ -10,7 +10,7 @@ use crate::problem::Problem;
 use std::sync::Arc;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_node_service::Principal;
-use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
+use tim_node_service::history::{HistoryScope, PageRange};
 use tim_wire::frame::client_frame;
 use tim_wire::server_api::{
     AdmMessageList, AdmNodeList, ByNode, Call, CreateRoom, Message, OfflineMsg, Pull, ToNode, VirtualRoomSub,
@@ -149,14 +149,14 @@ async fn history(
         true => concerned.room(&other),
     };
     let of = match of_room {
-        false => HistoryOf::Peer(account("tonode", given.to)?),
-        true => HistoryOf::Room(rooms::room_id(
+        false => HistoryScope::Peer(account("tonode", given.to)?),
+        true => HistoryScope::Room(rooms::room_id(
             &caller.service,
             "tonode",
             &text("tonode", given.to)?,
         )?),
     };
-    let asked = HistoryAsked::new(
+    let asked = PageRange::new(
         given.mid.unwrap_or_default(),
         given.timeseries,
         given.limit.unwrap_or_default(),

@@ -22,14 +22,14 @@ use tim_store::Block;
 use tokio::time::Instant;
 
 /// How many notifications are cached, and for how long: longer than any login takes.
-const NEWS_MAX: u64 = 100_000;
-const NEWS_KEPT: Duration = Duration::from_secs(120);
+const NOTICES_MAX: u64 = 100_000;
+const NOTICE_LIFETIME: Duration = Duration::from_secs(120);
 /// Timeout for another node to end an account's sessions.
-const TELL_LIMIT: Duration = Duration::from_secs(2);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Mean interval between polls for blocks whose notification was missed.
-const LOOK_INTERVAL_MS: u64 = 30_000;
+const POLL_INTERVAL_MS: u64 = 30_000;
 /// A poll reads the blocks written within this time, which allows for clock skew and database outages.
-const LOOK_BACK_MS: i64 = 15 * 60 * 1_000;
+const POLL_WINDOW_MS: i64 = 15 * 60 * 1_000;
 /// Maximum blocks read from one database per poll or listing.
 const LISTED_MAX: usize = 100_000;
 
@@ -52,24 +52,24 @@ pub enum BlockError {
 
 /// Recent block notifications: when each block ends, and when this node was notified.
 #[derive(Debug)]
-pub struct BlockNews(ExpiringCache<AccountId, (i64, Instant)>);
+pub struct BlockNotices(ExpiringCache<AccountId, (i64, Instant)>);
 
-impl Default for BlockNews {
+impl Default for BlockNotices {
     fn default() -> Self {
-        Self(ExpiringCache::new(NEWS_MAX, NEWS_KEPT))
+        Self(ExpiringCache::new(NOTICES_MAX, NOTICE_LIFETIME))
     }
 }
 
-impl BlockNews {
+impl BlockNotices {
     /// Records a stored block that ends at `until_ms`, in Unix milliseconds.
-    fn tell(&self, account: &AccountId, until_ms: i64) {
+    fn record(&self, account: &AccountId, until_ms: i64) {
         self.0.insert(account.clone(), (until_ms, clock::ordered_now()));
     }
 
     /// Returns when an account's block ends, if this node was notified of it after a login had `begun`.
     pub fn until(&self, account: &AccountId, begun: Instant) -> Option<i64> {
-        let (until_ms, told) = self.0.get(account)?;
-        (told >= begun && until_ms > clock::wall_ms()).then_some(until_ms)
+        let (until_ms, notified) = self.0.get(account)?;
+        (notified >= begun && until_ms > clock::wall_ms()).then_some(until_ms)
     }
 }
 
@@ -103,8 +103,8 @@ pub async fn block(
         true => revocation::raise_stamp(&accounts.runtime, account).await,
         false => Ok(()),
     };
-    let untold = tell_all(accounts, account, until_ms).await;
-    revoked.map(|()| untold).map_err(BlockError::Database)
+    let unreached = notify_all(accounts, account, until_ms).await;
+    revoked.map(|()| unreached).map_err(BlockError::Database)
 }
 
 /// Returns whether the account exists. An external user has no row before its first login.
@@ -117,7 +117,7 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     {
         return Ok(true);
     }
-    let is_elsewhere = Box::pin(accounts.is_elsewhere(account)).await;
+    let is_elsewhere = Box::pin(accounts.is_external_user(account)).await;
     let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
     if is_elsewhere && accounts.replicates() {
         // A block is replicated with its account's row. Rows without a password cannot conflict, so a block need not wait for
@@ -147,44 +147,44 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     Ok(all)
 }
 
-pub(super) async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
+pub(super) async fn notify_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
     end_here(accounts, account, until_ms);
-    let untold = tell_others(&accounts.runtime, account, Ending::Blocked { until_ms }).await;
+    let unreached = notify_peers(&accounts.runtime, account, Ending::Blocked { until_ms }).await;
     if until_ms > clock::wall_ms() {
         accounts.revoke_address(account).await;
     }
-    untold
+    unreached
 }
 
 /// Notifies every node that an account is deleted. Returns the nodes that could not be reached.
 #[crate::boxed]
-pub async fn tell_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
+pub async fn notify_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
     // Before the deletion task wakes, because it releases the address.
     accounts.revoke_address(account).await;
     deletion::end_here(accounts, account);
-    tell_others(&accounts.runtime, account, Ending::Deleted).await
+    notify_peers(&accounts.runtime, account, Ending::Deleted).await
 }
 
-async fn tell_others(runtime: &Runtime, account: &AccountId, ending: Ending) -> Vec<NodeName> {
+async fn notify_peers(runtime: &Runtime, account: &AccountId, ending: Ending) -> Vec<NodeName> {
     // Includes leaving nodes, which have sessions until they have left.
     let others: Vec<NodeName> = runtime.members.borrow().nodes().keys().cloned().collect();
-    let told = others
+    let notified = others
         .into_iter()
         .filter(|name| *name != runtime.name)
         .map(|name| async move {
-            let telling = runtime.peers.end_account(&name, account, ending);
-            match tokio::time::timeout(TELL_LIMIT, telling).await {
+            let request = runtime.peers.end_account(&name, account, ending);
+            match tokio::time::timeout(NOTIFY_TIMEOUT, request).await {
                 Ok(Some(_)) => None,
                 _ => Some(name),
             }
         });
-    let told = futures::future::join_all(told).await;
-    told.into_iter().flatten().collect()
+    let notified = futures::future::join_all(notified).await;
+    notified.into_iter().flatten().collect()
 }
 
 /// Handles a block notification by logging out the account's sessions on this node. Returns their number.
 pub fn end_here(accounts: &Accounts, account: &AccountId, until_ms: i64) -> usize {
-    accounts.block_news.tell(account, until_ms);
+    accounts.block_notices.record(account, until_ms);
     if until_ms <= clock::wall_ms() {
         return 0;
     }
@@ -216,16 +216,16 @@ async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
 #[crate::boxed]
 pub async fn follow(runtime: Arc<Runtime>) {
     loop {
-        let wait = random::jittered_ms(LOOK_INTERVAL_MS);
+        let wait = random::jittered_ms(POLL_INTERVAL_MS);
         tokio::time::sleep(Duration::from_millis(wait)).await;
-        let said_after_ms = clock::wall_ms() - LOOK_BACK_MS;
+        let written_after_ms = clock::wall_ms() - POLL_WINDOW_MS;
         for name in runtime.databases.migrated() {
             if runtime.databases.trouble_at(&name).is_some() {
                 continue;
             }
             match runtime
                 .databases
-                .list_blocks(&name, said_after_ms, LISTED_MAX)
+                .list_blocks(&name, written_after_ms, LISTED_MAX)
                 .await
             {
                 Ok(blocks) => {
@@ -245,19 +245,19 @@ mod tests {
 
     #[test]
     fn block_notice_applies_only_to_logins_in_progress() {
-        let news = BlockNews::default();
+        let notices = BlockNotices::default();
         let account = AccountId::new("bob").unwrap();
         let until_ms = clock::wall_ms() + 3_600_000;
         let before = clock::ordered_now();
-        news.tell(&account, until_ms);
-        assert_eq!(news.until(&account, before), Some(until_ms));
+        notices.record(&account, until_ms);
+        assert_eq!(notices.until(&account, before), Some(until_ms));
         let after = clock::ordered_now();
         assert_eq!(
-            news.until(&account, after),
+            notices.until(&account, after),
             None,
             "a later login reads the database"
         );
-        news.tell(&account, 0);
-        assert_eq!(news.until(&account, before), None, "lifted");
+        notices.record(&account, 0);
+        assert_eq!(notices.until(&account, before), None, "lifted");
     }
 }

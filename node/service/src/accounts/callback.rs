@@ -4,7 +4,7 @@
 //! the cluster's own login tokens, which were checked when they were issued.
 
 use super::jwt::Identity;
-use super::{Accounts, Asker};
+use super::{Accounts, Requester};
 use crate::error::Error;
 use crate::outgoing::Outgoing;
 use hyper::Request;
@@ -21,7 +21,7 @@ const ACCEPTED: u8 = 1;
 /// HTTP statuses that reject the login regardless of the body.
 const NO: [u16; 2] = [401, 403];
 /// Maximum response size. Only the first byte is used.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// The client of the login callback.
 pub(super) struct Callback {
@@ -85,7 +85,7 @@ impl Callback {
         if NO.contains(&answer.status().as_u16()) {
             return Ok(None);
         }
-        let body = self.outgoing.content(answer, ANSWER_BYTES_MAX).await?;
+        let body = self.outgoing.content(answer, RESPONSE_BYTES_MAX).await?;
         Ok(body.first().copied())
     }
 }
@@ -93,41 +93,41 @@ impl Callback {
 impl Accounts {
     /// Whether the callback, if there is one, approves a name and password. A token in the request is unverified, so it
     /// is left out: the callback may rely on any token that it receives.
-    pub(super) async fn callback_agrees(&self, auth: &TimAuth, asker: Asker) -> Result<bool, Error> {
+    pub(super) async fn callback_agrees(&self, auth: &TimAuth, requester: Requester) -> Result<bool, Error> {
         let shown = || TimAuth {
             token: None,
             ..auth.clone()
         };
-        self.ask_callback(shown, asker).await
+        self.ask_callback(shown, requester).await
     }
 
     /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the client gave.
     pub(super) async fn callback_agrees_to_jwt(
         &self,
         (auth, identity): (&TimAuth, &Identity),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<bool, Error> {
         let shown = || TimAuth {
             name: Some(identity.name.clone()),
             domain: identity.domain.clone().or_else(|| auth.domain.clone()),
             ..auth.clone()
         };
-        self.ask_callback(shown, asker).await
+        self.ask_callback(shown, requester).await
     }
 
     /// A refusal counts as a wrong password.
     async fn ask_callback(
         &self,
         shown: impl FnOnce() -> TimAuth + Send,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<bool, Error> {
         let Some(callback) = &self.callback else {
             return Ok(true);
         };
-        self.may_guess(asker)?;
+        self.check_login_limit(requester)?;
         let agrees = Box::pin(async move { callback.ask(&shown()).await }).await?;
         if !agrees {
-            self.guessed_wrong(asker);
+            self.count_failed_login(requester);
         }
         Ok(agrees)
     }

@@ -6,7 +6,7 @@
 use super::grants::Proof;
 use super::login::Authenticated;
 use super::named_devices::LoginDevice;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, revocation};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, revocation};
 use crate::error::Error;
 use crate::principal::Principal;
 use base64::Engine as _;
@@ -165,12 +165,12 @@ impl Accounts {
 
     /// Checks a bot's token against the database, so that a revocation applies to the next request.
     #[crate::boxed]
-    pub async fn verify_bot_credential(&self, token: &str, asker: Asker) -> Result<Holder, Error> {
-        let (holder, ..) = Box::pin(self.verify_credential(Purpose::Bot, token, asker)).await?;
+    pub async fn verify_bot_credential(&self, token: &str, requester: Requester) -> Result<Holder, Error> {
+        let (holder, ..) = Box::pin(self.verify_credential(Purpose::Bot, token, requester)).await?;
         if let Some(until_ms) = self.runtime.databases.blocked_until(&holder.account).await? {
             return Err(Error::Banned { until_ms });
         }
-        if self.users.are_elsewhere() && !self.exists(&holder.account).await? {
+        if self.users.are_external() && !self.exists(&holder.account).await? {
             return Err(Error::WrongToken);
         }
         Ok(holder)
@@ -180,11 +180,12 @@ impl Accounts {
     pub(super) async fn by_credential(
         &self,
         (auth, token): (&TimAuth, &str),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Authenticated, Error> {
-        let (holder, stamp, read) = Box::pin(self.verify_credential(Purpose::Login, token, asker)).await?;
+        let (holder, stamp, read) =
+            Box::pin(self.verify_credential(Purpose::Login, token, requester)).await?;
         if named_device(auth) != Some(holder.device.as_str()) {
-            self.guessed_wrong(asker);
+            self.count_failed_login(requester);
             return Err(Error::WrongToken);
         }
         Ok(Authenticated {
@@ -202,7 +203,7 @@ impl Accounts {
             0 => {
                 "device credentials are disabled (accounts.device_credential_seconds): log in with a password or token"
             }
-            _ if self.users.are_elsewhere() || self.callback.is_some() => {
+            _ if self.users.are_external() || self.callback.is_some() => {
                 "an external system checks each login (accounts.users or accounts.callback), so there are no device \
                  credentials: log in with a password or token"
             }
@@ -257,9 +258,9 @@ impl Accounts {
         &self,
         purpose: Purpose,
         token: &str,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<(Holder, SecurityStamp, Instant), Error> {
-        self.may_guess(asker)?;
+        self.check_login_limit(requester)?;
         let (mut checked, mut refreshed) = (Checked::Refused, Ok(()));
         if let Some(claims) = claims(purpose, token) {
             checked = self.check_credential(purpose, token, &claims).await?;
@@ -271,7 +272,7 @@ impl Accounts {
         if let Checked::Valid(holder, stamp, read) = checked {
             return Ok((holder, stamp, read));
         }
-        self.guessed_wrong(asker);
+        self.count_failed_login(requester);
         // A client discards a credential that is refused, so an outage must not look like that.
         if matches!(checked, Checked::Unknown) && refreshed.is_err() {
             let detail =

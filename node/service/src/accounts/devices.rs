@@ -17,7 +17,7 @@ use tim_node_runtime::{Runtime, clock};
 /// How long a login over the limit waits for another session to end.
 const ENDING_LIMIT_MS: u64 = 1_500;
 /// How often a waiting login checks again.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Lower bound of [`peer_timeout`].
 const PEER_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
@@ -83,7 +83,7 @@ pub(super) async fn admit(
             )
             .await;
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -11,7 +11,7 @@ use tim_store::AccountRow;
 
 /// Capacity and lifetime of the cache. A node that misses a deletion's notification is stale for this long.
 const EXISTING_MAX: u64 = 50_000;
-const EXISTING_KEPT: Duration = Duration::from_secs(60);
+const EXISTING_TTL: Duration = Duration::from_secs(60);
 /// The longest time for which replicated events may treat a deleted account as existing.
 const DELETIONS_TTL_MAX: Duration = Duration::from_secs(10);
 
@@ -31,8 +31,8 @@ impl Existing {
         let ttl = DELETIONS_TTL_MAX.min(Duration::from_secs(config.settle_seconds) / 4);
         let lately = |kept| ExpiringCache::new(EXISTING_MAX, kept);
         Self {
-            there: lately(EXISTING_KEPT),
-            deleted: lately(2 * EXISTING_KEPT),
+            there: lately(EXISTING_TTL),
+            deleted: lately(2 * EXISTING_TTL),
             deletions: ExpiringCache::new(EXISTING_MAX, ttl),
         }
     }
@@ -67,7 +67,7 @@ impl Accounts {
         for account in accounts {
             match self.existing.deletions.get(account) {
                 Some(Some(sent)) => deleted.push((account.clone(), sent)),
-                Some(None) if !self.was_told_deleted(account) => {}
+                Some(None) if !self.was_recently_deleted(account) => {}
                 _ => unknown.push(account.clone()),
             }
         }
@@ -80,11 +80,11 @@ impl Accounts {
     }
 
     /// Returns whether this node was recently notified of an account's deletion.
-    pub(super) fn was_told_deleted(&self, account: &AccountId) -> bool {
+    pub(super) fn was_recently_deleted(&self, account: &AccountId) -> bool {
         self.existing.deleted.contains_key(account)
     }
 
-    fn remember_existing(&self, account: &AccountId) {
+    fn cache_existing(&self, account: &AccountId) {
         self.existing.there.insert(account.clone(), ());
         // Checked after the insert: either this sees a concurrent `forget`, or that sees the insert.
         if self.existing.deleted.contains_key(account) {
@@ -97,20 +97,20 @@ impl Accounts {
         if self.existing.there.contains_key(account) {
             return Ok(true);
         }
-        let exists = if self.users.are_elsewhere() && !self.is_address(account) {
+        let exists = if self.users.are_external() && !self.is_address(account) {
             let deleted = self.runtime.databases.is_deleted(account).await;
             !deleted? && self.users.exists(account).await?
         } else {
             self.find(account).await?.is_some()
         };
         if exists {
-            self.remember_existing(account);
+            self.cache_existing(account);
         }
         Ok(exists)
     }
 
     /// Returns whether an account has a row, bypassing the cache.
-    pub(super) async fn there(&self, account: &AccountId) -> Result<bool, Error> {
+    pub(super) async fn has_row(&self, account: &AccountId) -> Result<bool, Error> {
         let found = self.runtime.databases.find_account(account).await;
         Ok(found?.is_some())
     }
@@ -118,7 +118,7 @@ impl Accounts {
     /// Returns whether all of the accounts exist. Uncached ones are read in one batch.
     pub async fn all_exist(&self, mut accounts: Vec<AccountId>) -> Result<bool, Error> {
         accounts.retain(|account| !self.existing.there.contains_key(account));
-        if self.users.are_elsewhere() {
+        if self.users.are_external() {
             for account in &accounts {
                 if !self.exists(account).await? {
                     return Ok(false);
@@ -129,7 +129,7 @@ impl Accounts {
         let found = self.runtime.databases.find_accounts(&accounts).await?;
         let there: Vec<_> = found.iter().filter_map(AccountRow::account).collect();
         for account in &there {
-            self.remember_existing(&account.id);
+            self.cache_existing(&account.id);
         }
         for (account, row) in accounts.iter().zip(&found) {
             let exists = match row {

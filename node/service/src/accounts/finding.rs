@@ -73,7 +73,7 @@ impl Accounts {
         let Some(name) = name.filter(is_account) else {
             return Ok(None);
         };
-        let exists = match self.users.are_elsewhere() {
+        let exists = match self.users.are_external() {
             true => self.exists(&name.id).await?,
             false => self
                 .find(&name.id)

@@ -1,6 +1,6 @@
 //! Accounts imported with upstream tim's password hashes, which are replaced with argon2id at the first login.
 
-use super::{Accounts, Asker, LoginName, passwords};
+use super::{Accounts, LoginName, Requester, passwords};
 use crate::error::Error;
 use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
@@ -28,12 +28,12 @@ pub(super) async fn renewed(
     accounts: &Accounts,
     account: &AccountId,
     stored: String,
-    (asker, password): (Asker, &str),
+    (requester, password): (Requester, &str),
 ) -> String {
     if !passwords::is_outdated(&stored) {
         return stored;
     }
-    let Ok(fresh) = accounts.workers.hash(asker, password.to_owned()).await else {
+    let Ok(fresh) = accounts.workers.hash(requester, password.to_owned()).await else {
         // The next login retries.
         return stored;
     };

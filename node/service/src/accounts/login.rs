@@ -3,7 +3,7 @@
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
 use super::token_sessions::Presented;
-use super::{Asker, Verified, devices, revocation};
+use super::{Requester, Verified, devices, revocation};
 use crate::accounts::Accounts;
 use crate::error::Error;
 use std::collections::BTreeMap;
@@ -75,23 +75,23 @@ pub struct LoggedIn {
 /// Authenticates a login by device credential, token or password, and admits it.
 #[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
-    let asker = Asker::client(from);
+    let requester = Requester::client(from);
     if let Some(credential) = auth
         .extend
         .as_ref()
         .and_then(|extend| extend.get(login::CREDENTIAL))
     {
-        let principal = Box::pin(accounts.by_credential((auth, credential), asker)).await?;
+        let principal = Box::pin(accounts.by_credential((auth, credential), requester)).await?;
         return Box::pin(admit(accounts, auth, principal)).await;
     }
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let Some(token) = token else {
-        let verified = by_password(accounts, auth, asker)
+        let verified = by_password(accounts, auth, requester)
             .await?
             .ok_or(Error::WrongPassword)?;
         return Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await;
     };
-    let by_token = Box::pin(accounts.by_token((auth, token), asker));
+    let by_token = Box::pin(accounts.by_token((auth, token), requester));
     if let Some(principal) = by_token.await? {
         match Box::pin(admit(accounts, auth, principal)).await {
             // Another login claimed the token first, perhaps from this client before its connection broke.
@@ -108,7 +108,7 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
         token: None,
         ..auth.clone()
     };
-    let verified = by_password(accounts, &password_alone, asker).await?;
+    let verified = by_password(accounts, &password_alone, requester).await?;
     let verified = verified.ok_or(Error::WrongToken)?;
     Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await
 }
@@ -121,8 +121,12 @@ fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMa
 }
 
 /// Verifies a name and password. Missing or malformed ones count as wrong.
-async fn by_password(accounts: &Accounts, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
-    match Box::pin(accounts.verify(auth, asker)).await {
+async fn by_password(
+    accounts: &Accounts,
+    auth: &TimAuth,
+    requester: Requester,
+) -> Result<Option<Verified>, Error> {
+    match Box::pin(accounts.verify(auth, requester)).await {
         Err(Error::Invalid(_)) => Ok(None),
         verified => verified,
     }

@@ -3,7 +3,7 @@
 use super::grants::Proof;
 use super::login::Authenticated;
 use super::token_sessions::Presented;
-use super::{Accounts, Asker, LoginName, Verified, jwt, revocation};
+use super::{Accounts, LoginName, Requester, Verified, jwt, revocation};
 use crate::error::Error;
 use tim_core::id::AccountId;
 use tim_node_runtime::databases::token_record::TokenRecord;
@@ -17,7 +17,7 @@ impl Accounts {
     #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
         // An external user may not have logged in yet, and needs a row for the stamp.
-        if self.users.are_elsewhere() {
+        if self.users.are_external() {
             self.ensure(&verified.account).await?;
         }
         let stamp = match verified.stamp {
@@ -44,14 +44,14 @@ impl Accounts {
     pub(super) async fn by_token(
         &self,
         (auth, token): (&TimAuth, &Token),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
         if let (Some(tokens), Token::Text(text)) = (&self.tokens, token)
             && text.contains('.')
         {
-            return Box::pin(self.by_foreign_token(tokens, (auth, text), asker)).await;
+            return Box::pin(self.by_foreign_token(tokens, (auth, text), requester)).await;
         }
-        Box::pin(self.by_own_token((auth, token), asker)).await
+        Box::pin(self.by_own_token((auth, token), requester)).await
     }
 
     /// Authenticates by a JWT, and creates the account if necessary.
@@ -59,9 +59,9 @@ impl Accounts {
         &self,
         tokens: &jwt::Tokens,
         (auth, token): (&TimAuth, &str),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
-        self.may_guess(asker)?;
+        self.check_login_limit(requester)?;
         let identity = match tokens.identity(token).await {
             Ok(identity) => identity,
             Err(jwt::Denied::NoKeys) => {
@@ -71,16 +71,16 @@ impl Accounts {
                 ));
             }
             Err(jwt::Denied::Wrong) => {
-                self.guessed_wrong(asker);
+                self.count_failed_login(requester);
                 return Ok(None);
             }
         };
         let wrong = || {
-            self.guessed_wrong(asker);
+            self.count_failed_login(requester);
             Error::WrongToken
         };
         let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
-        if !self.callback_agrees_to_jwt((auth, &identity), asker).await? {
+        if !self.callback_agrees_to_jwt((auth, &identity), requester).await? {
             return Err(Error::RejectedByCallback);
         }
         if !self.open_for_jwt(tokens, &name).await? {
@@ -96,7 +96,7 @@ impl Accounts {
     async fn by_own_token(
         &self,
         (auth, token): (&TimAuth, &Token),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
         let Some(token) = token.login_token() else {
             return Ok(None);
@@ -107,14 +107,14 @@ impl Accounts {
                 true => record,
                 false => return Err(Error::WrongToken),
             },
-            None => match Box::pin(self.find_resumable((auth, token), asker)).await? {
+            None => match Box::pin(self.find_resumable((auth, token), requester)).await? {
                 Some(record) => record,
                 None => return Ok(None),
             },
         };
         let TokenRecord { owner, state } = record;
         let account = AccountId::new(&owner.node).map_err(|_| Error::WrongToken)?;
-        if self.users.are_elsewhere() {
+        if self.users.are_external() {
             let usable = match (state.stamp, &state.holder) {
                 // Older nodes issue tokens without a stamp, and without creating the row.
                 (None, _) => self.ensure(&account).await?,
@@ -152,7 +152,7 @@ impl Accounts {
         let Some(name) = auth.name.as_deref().filter(given) else {
             return Ok(true);
         };
-        if name == owner.node || !self.users.have_ids_of_their_names() {
+        if name == owner.node || !self.users.derives_ids_from_names() {
             return Ok(true);
         }
         let domain = auth.domain.as_deref().filter(given);

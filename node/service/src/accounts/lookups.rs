@@ -65,7 +65,7 @@ impl Accounts {
             Ok(None) => return Ok(None),
             Err(_) => {
                 // An external user system decides which accounts exist.
-                let is_known = self.users.are_elsewhere()
+                let is_known = self.users.are_external()
                     || !ids.is_valid(id.as_str())
                     || self.runtime.databases.is_deleted(id).await?;
                 if !is_known {

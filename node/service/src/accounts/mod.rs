@@ -2,7 +2,6 @@
 
 pub(crate) mod access;
 mod addresses;
-mod asker;
 pub mod blocks;
 mod callback;
 pub mod credentials;
@@ -19,13 +18,14 @@ mod lookups;
 pub mod named_devices;
 mod names;
 pub mod online;
+pub mod password_cache;
 pub mod password_change;
 mod passwords;
 mod registrar;
 mod registration;
 pub(crate) mod rekey;
-pub mod remembered;
 pub mod replication;
+mod requester;
 pub mod revocation;
 mod self_deletion;
 pub mod token_sessions;
@@ -34,17 +34,17 @@ mod verification;
 
 use crate::address_rate::{AddressRate, AddressRates};
 use crate::error::Error;
-pub use asker::Asker;
 use aws_lc_rs::hmac;
-use blocks::BlockNews;
+use blocks::BlockNotices;
 use callback::Callback;
-use deletion::DeletionNews;
+use deletion::DeletionSignal;
 pub use devices::limits as device_limits;
 use existing::Existing;
 pub use names::LoginName;
+use password_cache::PasswordCache;
 pub use passwords::hash_once as hash_password;
 use passwords::{HashError, PasswordWorkers};
-use remembered::Remembered;
+pub use requester::Requester;
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_runtime::Runtime;
@@ -60,11 +60,11 @@ const CREDENTIAL_BYTES_MAX: usize = 256;
 pub struct Accounts {
     pub runtime: Arc<Runtime>,
     workers: PasswordWorkers,
-    pub remembered: Remembered,
+    pub password_cache: PasswordCache,
     existing: Existing,
     lookups: lookups::Lookups,
-    pub deletion_news: DeletionNews,
-    pub block_news: BlockNews,
+    pub deletion_signal: DeletionSignal,
+    pub block_notices: BlockNotices,
     /// The stamps and login tokens of this node's sessions.
     pub grants: Arc<grants::Grants>,
     /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
@@ -101,8 +101,8 @@ impl Accounts {
         Ok(Self {
             runtime: Arc::clone(runtime),
             workers: PasswordWorkers::start(passwords)?,
-            remembered: Remembered::new(passwords, password_tags),
-            block_news: BlockNews::default(),
+            password_cache: PasswordCache::new(passwords, password_tags),
+            block_notices: BlockNotices::default(),
             grants: Arc::default(),
             token_guesses: AddressRate::per_minute(
                 "limits.failed_logins_per_address_per_minute",
@@ -113,7 +113,7 @@ impl Accounts {
             profile_changes: CoalescingQueue::default(),
             existing: Existing::new(&config.accounts.deletion),
             lookups: lookups::Lookups::default(),
-            deletion_news: DeletionNews::default(),
+            deletion_signal: DeletionSignal::default(),
             tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(board)),
             users: Users::new(config, board),
             callback: Callback::new(&config.accounts.callback, Arc::clone(board)),

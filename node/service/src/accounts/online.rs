@@ -15,9 +15,9 @@ use tim_wire::Tid;
 use tokio::sync::oneshot;
 
 /// Timeout for a request to another node.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a client's ping response: longer than a mobile connection needs to wake up.
-const SIGN_OF_LIFE_LIMIT_MS: u64 = 10_000;
+const PING_TIMEOUT_MS: u64 = 10_000;
 
 /// The addresses of an account's devices, by node.
 pub type Devices = BTreeMap<NodeName, Vec<Arc<Tid>>>;
@@ -92,7 +92,7 @@ pub fn probe_here(runtime: &Runtime, accounts: &[AccountId]) -> usize {
         .iter()
         .flat_map(|account| runtime.local_accounts.sessions_of(account));
     let probe = || Input::Probe {
-        answer_limit_ms: SIGN_OF_LIFE_LIMIT_MS,
+        answer_limit_ms: PING_TIMEOUT_MS,
     };
     // Some sessions may have closed already.
     let asked = sessions.filter(|session| runtime.sessions.post(*session, probe()).is_ok());
@@ -213,7 +213,10 @@ fn others(runtime: &Runtime) -> Vec<NodeName> {
 }
 
 async fn within_limit<T>(asking: impl Future<Output = Option<T>>) -> Option<T> {
-    tokio::time::timeout(ANSWER_LIMIT, asking).await.ok().flatten()
+    tokio::time::timeout(RESPONSE_TIMEOUT, asking)
+        .await
+        .ok()
+        .flatten()
 }
 
 #[cfg(test)]

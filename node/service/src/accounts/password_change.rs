@@ -2,7 +2,7 @@
 //! login tokens.
 
 use super::passwords::{Stored, marks};
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
 use crate::error::Error;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::id::{AccountId, SessionId};
@@ -47,14 +47,18 @@ impl Accounts {
         }
         // The reset then also outranks the resets that have not arrived yet.
         _ = Box::pin(self.refresh(account)).await;
-        let fresh = self.workers.hash(Asker::Administrator, new).await?;
+        let fresh = self.workers.hash(Requester::Administrator, new).await?;
         let fresh = self.approved_by_administrator(fresh);
         Box::pin(replace_hash(self, account, (None, &fresh), None)).await
     }
 
     /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached verifications of
     /// the old password stop matching, because they include the stored hash.
-    pub async fn change_password(&self, asker: Asker, change: Change<'_>) -> Result<PasswordChange, Error> {
+    pub async fn change_password(
+        &self,
+        requester: Requester,
+        change: Change<'_>,
+    ) -> Result<PasswordChange, Error> {
         let Change {
             account,
             session,
@@ -73,7 +77,7 @@ impl Accounts {
         if old.len() > CREDENTIAL_BYTES_MAX {
             return Ok(PasswordChange::WrongPassword);
         }
-        self.may_guess(asker)?;
+        self.check_login_limit(requester)?;
         let refreshed = Box::pin(self.refresh(account)).await;
         // Knowing one of the two passwords does not decide whose account it is.
         if self.is_duplicate(account).await? {
@@ -87,11 +91,11 @@ impl Accounts {
         let present = Stored::of(stored.clone(), || {
             imported::before_password(&self.runtime, account, domain, &stored)
         });
-        if !self.workers.verify(asker, old, Some(present)).await? {
-            self.guessed_wrong(asker);
+        if !self.workers.verify(requester, old, Some(present)).await? {
+            self.count_failed_login(requester);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }
-        let fresh = marks::replacing(&stored, self.workers.hash(asker, new).await?);
+        let fresh = marks::replacing(&stored, self.workers.hash(requester, new).await?);
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
         Ok(match Box::pin(replaced).await? {
             true => PasswordChange::Changed,

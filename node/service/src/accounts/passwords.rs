@@ -1,23 +1,23 @@
 //! Password hashing on dedicated threads, so that a login storm cannot occupy the I/O threads.
 //!
-//! The number of workers also bounds the memory, since argon2id uses 19 MiB per hash by design. [`turns`] schedules the
+//! The number of workers also bounds the memory, since argon2id uses 19 MiB per hash by design. [`queue`] schedules the
 //! waiting jobs.
 
+mod fair_queue;
 mod hashes;
 pub(super) mod marks;
-mod turns;
 
 pub(crate) use hashes::{Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled};
 
-use super::Asker;
+use super::Requester;
 use argon2::{Block, Params};
+use fair_queue::{FairQueue, Purpose};
 use hashes::{HASH_BYTES, hash, verify};
 use parking_lot::{Condvar, Mutex};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Passwords;
 use tokio::sync::oneshot;
-use turns::{Purpose, Turns};
 use zeroize::Zeroizing;
 
 /// How long a worker keeps its memory after its last hash, so that an idle node stays small.
@@ -56,12 +56,12 @@ enum Outcome {
 struct Waiting {
     line: Mutex<Line>,
     /// Notified for each job, and at shutdown.
-    come: Condvar,
+    changed: Condvar,
 }
 
 #[derive(Debug)]
 struct Line {
-    turns: Turns<Asker, Job>,
+    queue: FairQueue<Requester, Job>,
     has_ended: bool,
 }
 
@@ -69,7 +69,7 @@ struct Line {
 enum Next {
     Job(Job),
     /// No job has arrived for [`MEMORY_KEPT`].
-    Rest,
+    Idle,
     End,
 }
 
@@ -77,7 +77,7 @@ impl Waiting {
     fn next(&self) -> Next {
         let mut line = self.line.lock();
         loop {
-            while let Some(job) = line.turns.pop() {
+            while let Some(job) = line.queue.pop() {
                 // Skips jobs whose caller has stopped waiting.
                 if !job.reply.is_closed() {
                     return Next::Job(job);
@@ -86,8 +86,8 @@ impl Waiting {
             if line.has_ended {
                 return Next::End;
             }
-            if self.come.wait_for(&mut line, MEMORY_KEPT).timed_out() {
-                return Next::Rest;
+            if self.changed.wait_for(&mut line, MEMORY_KEPT).timed_out() {
+                return Next::Idle;
             }
         }
     }
@@ -102,7 +102,7 @@ pub(crate) struct PasswordWorkers {
 impl Drop for PasswordWorkers {
     fn drop(&mut self) {
         self.waiting.line.lock().has_ended = true;
-        self.waiting.come.notify_all();
+        self.waiting.changed.notify_all();
     }
 }
 
@@ -115,13 +115,13 @@ impl std::fmt::Debug for Job {
 impl PasswordWorkers {
     pub(crate) fn start(config: &Passwords) -> anyhow::Result<Self> {
         let line = Line {
-            turns: Turns::new(config.queue_max as usize),
+            queue: FairQueue::new(config.queue_max as usize),
             has_ended: false,
         };
         let workers = Self {
             waiting: Arc::new(Waiting {
                 line: Mutex::new(line),
-                come: Condvar::new(),
+                changed: Condvar::new(),
             }),
         };
         let params = Params::new(config.memory_kib, config.iterations, 1, Some(HASH_BYTES))
@@ -136,8 +136,8 @@ impl PasswordWorkers {
     }
 
     /// Hashes a new password into its stored form.
-    pub(crate) async fn hash(&self, asker: Asker, password: String) -> Result<String, HashError> {
-        match self.run(asker, password, Work::Hash).await? {
+    pub(crate) async fn hash(&self, requester: Requester, password: String) -> Result<String, HashError> {
+        match self.run(requester, password, Work::Hash).await? {
             Outcome::Hashed(stored) => Ok(stored),
             Outcome::Verified(_) => Err(HashError::Malformed),
         }
@@ -146,17 +146,17 @@ impl PasswordWorkers {
     /// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
     pub(crate) async fn verify(
         &self,
-        asker: Asker,
+        requester: Requester,
         password: String,
         stored: Option<Stored>,
     ) -> Result<bool, HashError> {
-        match self.run(asker, password, Work::Verify(stored)).await? {
+        match self.run(requester, password, Work::Verify(stored)).await? {
             Outcome::Verified(fits) => Ok(fits),
             Outcome::Hashed(_) => Err(HashError::Malformed),
         }
     }
 
-    async fn run(&self, asker: Asker, password: String, work: Work) -> Result<Outcome, HashError> {
+    async fn run(&self, requester: Requester, password: String, work: Work) -> Result<Outcome, HashError> {
         let (reply, outcome) = oneshot::channel();
         let purpose = match work {
             Work::Hash => Purpose::NewPassword,
@@ -167,10 +167,10 @@ impl PasswordWorkers {
             work,
             reply,
         };
-        let without_place = self.waiting.line.lock().turns.push(purpose, asker, job);
+        let rejected = self.waiting.line.lock().queue.push(purpose, requester, job);
         // Dropping a job closes its channel, which its caller sees as `Busy`.
-        drop(without_place);
-        self.waiting.come.notify_one();
+        drop(rejected);
+        self.waiting.changed.notify_one();
         outcome.await.map_err(|_| HashError::Busy)?
     }
 }
@@ -194,7 +194,7 @@ fn worker(waiting: &Waiting, params: &Params) {
     loop {
         let job = match waiting.next() {
             Next::Job(job) => job,
-            Next::Rest => {
+            Next::Idle => {
                 memory = Vec::new();
                 continue;
             }
@@ -215,7 +215,7 @@ fn worker(waiting: &Waiting, params: &Params) {
 mod tests {
     use super::*;
 
-    const ASKER: Asker = Asker::Administrator;
+    const REQUESTER: Requester = Requester::Administrator;
 
     fn small() -> Passwords {
         Passwords {
@@ -230,24 +230,29 @@ mod tests {
     #[tokio::test]
     async fn only_the_right_password_matches() {
         let workers = PasswordWorkers::start(&small()).unwrap();
-        let stored = workers.hash(ASKER, "correct".to_owned()).await.unwrap();
+        let stored = workers.hash(REQUESTER, "correct".to_owned()).await.unwrap();
         assert!(stored.starts_with("$argon2id$v=19$m=64,t=1,p=1$"), "{stored}");
         assert!(
             workers
-                .verify(ASKER, "correct".to_owned(), Some(stored.clone().into()))
+                .verify(REQUESTER, "correct".to_owned(), Some(stored.clone().into()))
                 .await
                 .unwrap()
         );
         assert!(
             !workers
-                .verify(ASKER, "wrong".to_owned(), Some(stored.into()))
+                .verify(REQUESTER, "wrong".to_owned(), Some(stored.into()))
                 .await
                 .unwrap()
         );
-        assert!(!workers.verify(ASKER, "correct".to_owned(), None).await.unwrap());
+        assert!(
+            !workers
+                .verify(REQUESTER, "correct".to_owned(), None)
+                .await
+                .unwrap()
+        );
         assert_eq!(
             workers
-                .verify(ASKER, "x".to_owned(), Some("nonsense".to_owned().into()))
+                .verify(REQUESTER, "x".to_owned(), Some("nonsense".to_owned().into()))
                 .await,
             Err(HashError::Malformed)
         );
@@ -256,7 +261,7 @@ mod tests {
     #[tokio::test]
     async fn stored_parameters_outlive_a_change_of_configuration() {
         let before = PasswordWorkers::start(&small()).unwrap();
-        let stored = before.hash(ASKER, "correct".to_owned()).await.unwrap();
+        let stored = before.hash(REQUESTER, "correct".to_owned()).await.unwrap();
         let raised = Passwords {
             memory_kib: 128,
             iterations: 2,
@@ -265,7 +270,7 @@ mod tests {
         let after = PasswordWorkers::start(&raised).unwrap();
         assert!(
             after
-                .verify(ASKER, "correct".to_owned(), Some(stored.into()))
+                .verify(REQUESTER, "correct".to_owned(), Some(stored.into()))
                 .await
                 .unwrap()
         );
@@ -281,7 +286,7 @@ mod tests {
         let workers = Arc::new(PasswordWorkers::start(&config).unwrap());
         let logins = (0..16).map(|_| {
             let workers = Arc::clone(&workers);
-            tokio::spawn(async move { workers.hash(ASKER, "p".to_owned()).await })
+            tokio::spawn(async move { workers.hash(REQUESTER, "p".to_owned()).await })
         });
         let outcomes = futures::future::join_all(logins.collect::<Vec<_>>()).await;
         let busy = outcomes
@@ -298,7 +303,7 @@ mod tests {
             ..small()
         };
         let workers = PasswordWorkers::start(&config).unwrap();
-        let [greedy, other] = [1, 2].map(|last| Asker::client([192, 0, 2, last].into()));
+        let [greedy, other] = [1, 2].map(|last| Requester::client([192, 0, 2, last].into()));
         let accounts = (0..64).map(|_| workers.hash(greedy, "p".to_owned()));
         // `join!` queues the jobs in this order.
         let (registered, login, registration) = futures::join!(
@@ -315,12 +320,12 @@ mod tests {
     #[test]
     fn abandoned_job_is_skipped() {
         let line = Line {
-            turns: Turns::new(4),
+            queue: FairQueue::new(4),
             has_ended: false,
         };
         let waiting = Waiting {
             line: Mutex::new(line),
-            come: Condvar::new(),
+            changed: Condvar::new(),
         };
         let mut waits = Vec::new();
         for password in ["given up", "waited for"] {
@@ -332,7 +337,11 @@ mod tests {
                 work,
                 reply,
             };
-            let place = waiting.line.lock().turns.push(Purpose::NewPassword, ASKER, job);
+            let place = waiting
+                .line
+                .lock()
+                .queue
+                .push(Purpose::NewPassword, REQUESTER, job);
             assert!(place.is_none());
             waits.push(outcome);
         }
@@ -351,7 +360,7 @@ mod tests {
         let fits = |password: &str, before: &[u8]| {
             let stored = Stored::of(stored.clone(), || before.to_vec());
             let (workers, password) = (&workers, password.to_owned());
-            async move { workers.verify(ASKER, password, Some(stored)).await }
+            async move { workers.verify(REQUESTER, password, Some(stored)).await }
         };
         assert_eq!(fits("secret", &before).await, Ok(true));
         assert_eq!(fits("other", &before).await, Ok(false));
@@ -363,7 +372,7 @@ mod tests {
         );
         assert_eq!(
             workers
-                .verify(ASKER, "x".to_owned(), Some("$2y$nonsense".to_owned().into()))
+                .verify(REQUESTER, "x".to_owned(), Some("$2y$nonsense".to_owned().into()))
                 .await,
             Err(HashError::Malformed)
         );

@@ -1,7 +1,7 @@
 //! Account registration.
 
 use super::verification::credentials;
-use super::{Accounts, Asker, remembered};
+use super::{Accounts, Requester, password_cache};
 use crate::error::Error;
 use std::net::IpAddr;
 use tim_core::id::AccountId;
@@ -27,21 +27,21 @@ impl Accounts {
         self.address_rates
             .registrations
             .take(from, &self.runtime.metrics)?;
-        self.create(auth, Asker::client(from)).await
+        self.create(auth, Requester::client(from)).await
     }
 
     /// Creates an account without applying the registration rate limit.
     #[crate::boxed]
-    pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
+    pub async fn create(&self, auth: &TimAuth, requester: Requester) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
         let (name, password) = credentials(&self.runtime, auth)?;
         let id = name.id.clone();
-        if self.there(&id).await? {
+        if self.has_row(&id).await? {
             return Err(Error::AccountExists);
         }
         let account = Account {
             id: id.clone(),
-            password_hash: self.workers.hash(asker, password.to_owned()).await?,
+            password_hash: self.workers.hash(requester, password.to_owned()).await?,
             created_ns: clock::wall_ns(),
             profile: Vec::new(),
             revoked_ms: 0,
@@ -50,8 +50,8 @@ impl Accounts {
         match self.create_account(&account).await? {
             Created::New => {
                 // The user is likely to log in with this password next.
-                let tag = self.remembered.tag(&id, &account.password_hash, password);
-                remembered::tell(self, &id, tag);
+                let tag = self.password_cache.tag(&id, &account.password_hash, password);
+                password_cache::publish(self, &id, tag);
                 Ok(id)
             }
             Created::Exists => Err(Error::AccountExists),

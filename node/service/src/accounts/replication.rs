@@ -41,7 +41,7 @@ impl Accounts {
             return Ok(());
         }
         match &after.state {
-            AccountState::Deleted(_) => _ = Box::pin(blocks::tell_deleted(self, &after.id)).await,
+            AccountState::Deleted(_) => _ = Box::pin(blocks::notify_deleted(self, &after.id)).await,
             AccountState::Live(account) => {
                 let before = before.as_ref().and_then(AccountRecord::live);
                 if account.is_duplicate() && !before.is_some_and(LiveAccount::is_duplicate) {
@@ -70,7 +70,7 @@ impl Accounts {
 async fn end_sessions(accounts: &Accounts, id: &AccountId, before: &LiveAccount, after: &LiveAccount) {
     let block = async {
         if after.blocked_until_ms() != before.blocked_until_ms() {
-            blocks::tell_all(accounts, id, after.blocked_until_ms()).await;
+            blocks::notify_all(accounts, id, after.blocked_until_ms()).await;
         }
     };
     let revoke = async {

@@ -1,7 +1,7 @@
 //! Deletion of an account by its own user, who confirms it with a password or a JSON Web Token.
 
 use super::passwords::Stored;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, LoginName, deletion, imported, jwt};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, deletion, imported, jwt};
 use crate::error::Error;
 use crate::principal::Principal;
 use tim_catalogue::node::ISSUER_KEYS_UNREADABLE;
@@ -12,12 +12,12 @@ use tim_wire::TimAuth;
 impl Accounts {
     /// Records the deletion of the caller's account and its messages. `name` is the login name, which only external users need.
     ///
-    /// The sessions stay open, so that the adapter can respond before it calls [`super::blocks::tell_deleted`]. If it never does, the
+    /// The sessions stay open, so that the adapter can respond before it calls [`super::blocks::notify_deleted`]. If it never does, the
     /// nodes find the deletion in the database.
     pub(crate) async fn delete_own(
         &self,
         principal: &Principal,
-        asker: Asker,
+        requester: Requester,
         name: Option<&str>,
         password: &str,
     ) -> Result<(), Error> {
@@ -25,7 +25,7 @@ impl Accounts {
         if !self.runtime.config.accounts.self_deletion {
             return Err(Error::SelfDeletionDisabled);
         }
-        self.may_guess(asker)?;
+        self.check_login_limit(requester)?;
         let account = &principal.account;
         let auth = TimAuth {
             name: Some(name.unwrap_or(account.as_str()).to_owned()),
@@ -35,11 +35,11 @@ impl Accounts {
         };
         let is_confirmed = match self.jwt_account(password).await? {
             Some(owner) => owner.id == *account && !self.is_taken(&owner).await?,
-            None if self.users.are_elsewhere() => {
-                let verified = Box::pin(self.verify(&auth, asker)).await?;
+            None if self.users.are_external() => {
+                let verified = Box::pin(self.verify(&auth, requester)).await?;
                 verified.is_some_and(|verified| verified.account == *account)
             }
-            None => Box::pin(self.has_password(account, &auth, asker)).await?,
+            None => Box::pin(self.has_password(account, &auth, requester)).await?,
         };
         if !is_confirmed {
             return Err(Error::DeletionNotConfirmed);
@@ -65,7 +65,12 @@ impl Accounts {
     }
 
     /// Checks the stored hash by account ID, because a session does not keep its login name.
-    async fn has_password(&self, account: &AccountId, auth: &TimAuth, asker: Asker) -> Result<bool, Error> {
+    async fn has_password(
+        &self,
+        account: &AccountId,
+        auth: &TimAuth,
+        requester: Requester,
+    ) -> Result<bool, Error> {
         let password = auth.pwd.clone().unwrap_or_default();
         let domain = auth.domain.as_deref().unwrap_or_default();
         let refreshed = Box::pin(self.refresh(account)).await;
@@ -76,9 +81,9 @@ impl Accounts {
             })
         });
         let matches = (1..=CREDENTIAL_BYTES_MAX).contains(&password.len())
-            && self.workers.verify(asker, password, stored).await?;
+            && self.workers.verify(requester, password, stored).await?;
         if !matches {
-            self.guessed_wrong(asker);
+            self.count_failed_login(requester);
             refreshed?;
         }
         Ok(matches)

@@ -6,7 +6,7 @@
 
 use super::grants::{Grant, TokenUse};
 use super::named_devices::LoginDevice;
-use super::{Accounts, Asker};
+use super::{Accounts, Requester};
 use crate::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,9 +50,9 @@ impl Accounts {
     pub(super) async fn find_resumable(
         &self,
         (auth, token): (&TimAuth, LoginToken),
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<TokenRecord>, Error> {
-        let Asker::Client(network) = asker else {
+        let Requester::Client(network) = requester else {
             return Ok(None);
         };
         if lease(&self.runtime).is_zero() || self.token_guesses.look(network, &self.runtime.metrics).is_err()

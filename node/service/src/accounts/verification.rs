@@ -2,7 +2,7 @@
 
 use super::passwords::Stored;
 use super::users::Found;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, LoginName, imported, parameters, remembered};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, imported, parameters, password_cache};
 use crate::error::Error;
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
@@ -34,38 +34,45 @@ impl From<AccountId> for Verified {
 impl Accounts {
     /// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
     #[crate::boxed]
-    pub async fn fits(&self, asker: Asker, password: String, stored: Option<String>) -> Result<bool, Error> {
+    pub async fn verify_hash(
+        &self,
+        requester: Requester,
+        password: String,
+        stored: Option<String>,
+    ) -> Result<bool, Error> {
         if password.len() > CREDENTIAL_BYTES_MAX {
             return Ok(false);
         }
         let stored = stored.map(Stored::from);
-        Ok(self.workers.verify(asker, password, stored).await?)
+        Ok(self.workers.verify(requester, password, stored).await?)
     }
 
     /// Verifies a name and password against the user source, after calling the login callback. An unknown name takes as
     /// long as a wrong password.
     #[crate::boxed]
-    pub async fn verify(&self, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
-        if !self.callback_agrees(auth, asker).await? {
+    pub async fn verify(&self, auth: &TimAuth, requester: Requester) -> Result<Option<Verified>, Error> {
+        if !self.callback_agrees(auth, requester).await? {
             return Ok(None);
         }
-        if self.users.are_elsewhere() {
-            let account = Box::pin(self.verify_elsewhere(auth, asker)).await?;
+        if self.users.are_external() {
+            let account = Box::pin(self.verify_external(auth, requester)).await?;
             return Ok(account.map(Verified::from));
         }
         let (name, _) = credentials(&self.runtime, auth)?;
         let mut found = self.runtime.databases.find_account(&name.id).await?;
         if found.is_none() && self.replicates() {
-            self.may_guess(asker)?;
+            self.check_login_limit(requester)?;
             found = Box::pin(self.fetch(&name.id)).await?;
         }
-        let verified = Box::pin(self.check_password(&name, auth, found.clone(), asker)).await?;
+        let verified = Box::pin(self.check_password(&name, auth, found.clone(), requester)).await?;
         if verified.is_some() {
             return Ok(verified);
         }
-        self.guessed_wrong(asker);
+        self.count_failed_login(requester);
         match found {
-            Some(found) if self.replicates() => Box::pin(self.check_newer(&name, auth, &found, asker)).await,
+            Some(found) if self.replicates() => {
+                Box::pin(self.check_newer(&name, auth, &found, requester)).await
+            }
             _ => Ok(None),
         }
     }
@@ -76,7 +83,7 @@ impl Accounts {
         name: &LoginName,
         auth: &TimAuth,
         tried: &Account,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<Verified>, Error> {
         let refreshed = self.refresh(&name.id).await;
         let read = clock::ordered_now();
@@ -84,7 +91,7 @@ impl Accounts {
         let newer =
             found.filter(|found| found.password_hash != tried.password_hash || found.name != tried.name);
         if newer.is_some()
-            && let Some(verified) = Box::pin(self.check_password(name, auth, newer, asker)).await?
+            && let Some(verified) = Box::pin(self.check_password(name, auth, newer, requester)).await?
         {
             return Ok(Some(Verified {
                 reread: Some(read),
@@ -104,11 +111,11 @@ impl Accounts {
         name: &LoginName,
         auth: &TimAuth,
         found: Option<Account>,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<Option<Verified>, Error> {
         let found = found.filter(|account| name.matches(account));
         let stored = found.as_ref().map(|account| account.password_hash.clone());
-        let is_right = Box::pin(self.is_password(&name.id, auth, stored, asker)).await?;
+        let is_right = Box::pin(self.is_password(&name.id, auth, stored, requester)).await?;
         let Some(account) = found.filter(|_| is_right) else {
             return Ok(None);
         };
@@ -126,23 +133,23 @@ impl Accounts {
         id: &AccountId,
         auth: &TimAuth,
         stored: Option<String>,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<bool, Error> {
         let password = auth.pwd.as_deref().unwrap_or_default();
         // Also for an unknown account, so that timing does not reveal which accounts exist.
         let tag = self
-            .remembered
+            .password_cache
             .tag(id, stored.as_deref().unwrap_or_default(), password);
         // A locally cached password is accepted even from a rate-limited address, which many clients may share. Other
         // nodes are not queried for such an address, because that would make guessing cheaper than a hash.
-        let within_limit = self.may_guess(asker);
-        let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(id);
-        if is_tried && self.remembered.knows(id, &tag) {
+        let within_limit = self.check_login_limit(requester);
+        let is_tried = within_limit.is_ok() || self.password_cache.take_attempt(id);
+        if is_tried && self.password_cache.contains(id, &tag) {
             self.runtime.metrics.password_checked("node");
             return Ok(true);
         }
         within_limit?;
-        if Box::pin(remembered::knows(self, id, tag)).await && stored.is_some() {
+        if Box::pin(password_cache::look_up(self, id, tag)).await && stored.is_some() {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }
@@ -152,57 +159,63 @@ impl Accounts {
             let before = imported::before_password(&self.runtime, id, domain, &text);
             Stored::of(text, || before)
         });
-        if !self.workers.verify(asker, password.to_owned(), found).await? {
+        if !self.workers.verify(requester, password.to_owned(), found).await? {
             return Ok(false);
         }
         if let Some(stored) = stored {
-            let stored = imported::renewed(self, id, stored, (asker, password)).await;
-            remembered::tell(self, id, self.remembered.tag(id, &stored, password));
+            let stored = imported::renewed(self, id, stored, (requester, password)).await;
+            password_cache::publish(self, id, self.password_cache.tag(id, &stored, password));
         }
         Ok(true)
     }
 
     /// Verifies a name and password against an external user source.
-    async fn verify_elsewhere(&self, auth: &TimAuth, asker: Asker) -> Result<Option<AccountId>, Error> {
-        self.may_guess(asker)?;
+    async fn verify_external(
+        &self,
+        auth: &TimAuth,
+        requester: Requester,
+    ) -> Result<Option<AccountId>, Error> {
+        self.check_login_limit(requester)?;
         let password = auth.pwd.as_deref().unwrap_or_default();
         let id = match self.users.find(self, auth).await.transpose()? {
             Some(Found::Account(id)) => Some(id),
             Some(Found::Stored(id, stored)) => {
-                let fits = self.fits_elsewhere(&id, stored, (asker, password)).await?;
-                fits.then_some(id)
+                let matches = self.matches_external(&id, stored, (requester, password)).await?;
+                matches.then_some(id)
             }
-            Some(Found::Nobody) | None => None,
+            Some(Found::Unknown) | None => None,
         };
         let Some(id) = id else {
-            self.guessed_wrong(asker);
+            self.count_failed_login(requester);
             return Ok(None);
         };
         Ok(self.ensure(&id).await?.then_some(id))
     }
 
     /// Returns whether a password matches a hash from the external user database.
-    async fn fits_elsewhere(
+    async fn matches_external(
         &self,
         id: &AccountId,
         stored: String,
-        (asker, password): (Asker, &str),
+        (requester, password): (Requester, &str),
     ) -> Result<bool, Error> {
-        let tag = self.remembered.tag(id, &stored, password);
-        if self.remembered.knows(id, &tag) {
+        let tag = self.password_cache.tag(id, &stored, password);
+        if self.password_cache.contains(id, &tag) {
             self.runtime.metrics.password_checked("node");
             return Ok(true);
         }
-        if Box::pin(remembered::knows(self, id, tag)).await {
+        if Box::pin(password_cache::look_up(self, id, tag)).await {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }
         self.runtime.metrics.password_checked("hash");
-        let fits = self.fits(asker, password.to_owned(), Some(stored)).await?;
-        if fits {
-            remembered::tell(self, id, tag);
+        let matches = self
+            .verify_hash(requester, password.to_owned(), Some(stored))
+            .await?;
+        if matches {
+            password_cache::publish(self, id, tag);
         }
-        Ok(fits)
+        Ok(matches)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::access::require_credentials;
 use super::operation::{Declaration, Handler, Reply, declare, guarded};
-use crate::accounts::Asker;
+use crate::accounts::Requester;
 use crate::error::Error;
 use crate::fields::required;
 use crate::principal::Principal;
@@ -52,18 +52,20 @@ impl Handler for Request {
 
 impl Service {
     /// Runs a `deleteAccount` request. After sending the response, the adapter must close the account's sessions with
-    /// [`crate::accounts::blocks::tell_deleted`].
+    /// [`crate::accounts::blocks::notify_deleted`].
     #[crate::boxed]
     pub async fn delete_account(
         &self,
         principal: &Principal,
-        asker: Asker,
+        requester: Requester,
         request: &TimRequest,
     ) -> Result<TimResponse, Error> {
         self.require_privacy()?;
         let password = required(request.password.as_deref(), "password")?;
         let name = request.name.as_deref();
-        self.accounts.delete_own(principal, asker, name, password).await?;
+        self.accounts
+            .delete_own(principal, requester, name, password)
+            .await?;
         Ok(TimResponse {
             id: Some(request.id),
             ..TimResponse::default()

@@ -33,7 +33,7 @@ fn envelope(cluster: &str, events: &[Value]) -> Vec<u8> {
 
 fn event(detailed: &Detailed) -> Option<Value> {
     let event = &detailed.event;
-    let mut told = match event.happened.as_ref()? {
+    let mut json = match event.happened.as_ref()? {
         Happened::Presence { account, online } => json!({
             "type": if *online { "account.online" } else { "account.offline" },
             "account": account.as_str(),
@@ -61,7 +61,7 @@ fn event(detailed: &Detailed) -> Option<Value> {
                 RoomNews::Joined(account) => ("joined", account),
                 RoomNews::Left(account) => ("left", account),
             };
-            let mut told = json!({
+            let mut json = json!({
                 "type": "room.changed",
                 "room": room.as_str(),
                 "change": change,
@@ -69,18 +69,18 @@ fn event(detailed: &Detailed) -> Option<Value> {
             // A change from the external user database has no acting account.
             let people = [("account", account), ("by", by)].into_iter();
             for (name, account) in people.filter(|(_, account)| **account != AccountId::system()) {
-                told[name] = Value::from(account.as_str());
+                json[name] = Value::from(account.as_str());
             }
-            told
+            json
         }
     };
-    let lacks_content = told["message"].get("content").is_some_and(Value::is_null);
+    let lacks_content = json["message"].get("content").is_some_and(Value::is_null);
     if lacks_content && detailed.wants_content {
-        told["message"]["contentOmitted"] = Value::Bool(true);
+        json["message"]["contentOmitted"] = Value::Bool(true);
     }
-    told["id"] = Value::from(event_id(event));
-    told["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
-    Some(told)
+    json["id"] = Value::from(event_id(event));
+    json["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
+    Some(json)
 }
 
 fn message(detailed: &Detailed, entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {

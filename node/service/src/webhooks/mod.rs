@@ -45,14 +45,14 @@ impl Webhooks {
     }
 
     /// Returns whether any endpoint receives presence events.
-    pub fn tells_presence(&self) -> bool {
+    pub fn wants_presence(&self) -> bool {
         [true, false]
             .into_iter()
-            .any(|online| !self.told_of_presence(online).is_empty())
+            .any(|online| !self.presence_recipients(online).is_empty())
     }
 
     /// Returns the endpoints that receive online events, or offline events.
-    pub fn told_of_presence(&self, online: bool) -> Vec<Recipient> {
+    pub fn presence_recipients(&self, online: bool) -> Vec<Recipient> {
         let event = match online {
             true => WebhookEvent::AccountOnline,
             false => WebhookEvent::AccountOffline,

@@ -82,10 +82,10 @@ impl Consumer for Endpoint {
     }
 
     fn report(&self, database: &DatabaseName, waiting: Waiting) {
-        let trouble = self.webhooks.note(database, self.to, waiting);
+        let problem = self.webhooks.note(database, self.to, waiting);
         self.runtime
             .board
-            .observe(Place::Webhook(name(self.to)), Effect::Told, trouble);
+            .observe(Place::Webhook(name(self.to)), Effect::Told, problem);
     }
 
     fn dropped(&self, database: &DatabaseName, dropped: u64) {
@@ -167,8 +167,8 @@ impl Endpoint {
                 {
                     let headers = vec![("tim-event-id", event_id(&event))];
                     let url = &self.runtime.config.webhooks.login_states_url;
-                    if let Err(trouble) = self.post(url, secret, headers, body).await {
-                        return (accepted, Err(trouble));
+                    if let Err(problem) = self.post(url, secret, headers, body).await {
+                        return (accepted, Err(problem));
                     }
                 }
                 accepted.push(event);

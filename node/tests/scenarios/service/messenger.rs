@@ -4,7 +4,7 @@ use super::{create_room, membership, roster, send, start, start_with, user};
 use tim_core::conversation::{Operation, Refusal, RoomConfiguration, RoomOperation};
 use tim_core::feature::Feature;
 use tim_core::id::Mid;
-use tim_node_service::history::{Asked, Of};
+use tim_node_service::history::{HistoryScope, PageRange};
 use tim_node_service::messenger::Chat;
 use tim_node_service::route::Route;
 use tim_node_service::{Error, Outcome, Principal, Service, tim};
@@ -285,7 +285,10 @@ async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     service.confirm(&bob, &ids).await.unwrap();
     assert!(service.undelivered(&bob).await.unwrap().is_empty());
 
-    let (of, asked) = (Of::Peer(alice.account.clone()), Asked::new(0, None, 10));
+    let (of, asked) = (
+        HistoryScope::Peer(alice.account.clone()),
+        PageRange::new(0, None, 10),
+    );
     let history = service.history(&bob.account, &of, asked, false).await.unwrap();
     let first = &history[1];
     assert_eq!(

@@ -7,7 +7,7 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
-use tim_node_service::accounts::{Asker, blocks};
+use tim_node_service::accounts::{Requester, blocks};
 use tim_node_service::route::Route;
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
@@ -53,10 +53,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
 
 /// Responds before the account's sessions are closed, because this session is one of them.
 fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) {
-    let asker = Asker::client(connection.address);
+    let requester = Requester::client(connection.address);
     connection.call(
         |service, principal| async move {
-            let result = Box::pin(service.delete_account(&principal, asker, &request)).await;
+            let result = Box::pin(service.delete_account(&principal, requester, &request)).await;
             (result, principal.account)
         },
         |connection, (result, account)| {
@@ -64,7 +64,7 @@ fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) 
             call.respond(connection, result.map_err(Refusal::from));
             if is_deleted {
                 let accounts = Arc::clone(&connection.edge.service.accounts);
-                tokio::spawn(async move { blocks::tell_deleted(&accounts, &account).await });
+                tokio::spawn(async move { blocks::notify_deleted(&accounts, &account).await });
             }
         },
     );

@@ -6,7 +6,7 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use tim_node_service::history::{Asked, Of};
+use tim_node_service::history::{HistoryScope, PageRange};
 use tim_node_service::{Error, tim};
 use tim_wire::frame::server_frame;
 use tim_wire::{Command, ErrorCode, TimReq, message_list_payload};
@@ -28,10 +28,11 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     };
     let node = request.node.as_deref();
     let of = match request.rtype {
-        Some(DIRECT) => tim::account(&connection.edge.runtime.ids, node, "request.node").map(Of::Peer),
-        Some(ROOM) => {
-            tim::room(&connection.edge.runtime.ids, node, "request.node", Error::Invalid).map(Of::Room)
+        Some(DIRECT) => {
+            tim::account(&connection.edge.runtime.ids, node, "request.node").map(HistoryScope::Peer)
         }
+        Some(ROOM) => tim::room(&connection.edge.runtime.ids, node, "request.node", Error::Invalid)
+            .map(HistoryScope::Room),
         _ => {
             let detail = "request.rtype: valid: 1 (direct messages), 2 (room messages)".to_owned();
             Err(Error::Invalid(detail))
@@ -46,7 +47,7 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     let form = live.form();
     // Unix nanoseconds as text. Only the newer generation of clients sends it.
     let not_after_ns = request.node2.as_deref().and_then(|text| text.parse().ok());
-    let asked = Asked::new(newest, not_after_ns, limit);
+    let asked = PageRange::new(newest, not_after_ns, limit);
     connection.call(
         |service, principal| async move { service.history(&principal.account, &of, asked, false).await },
         move |connection, page| match page {

@@ -119,7 +119,7 @@ fn accepted(
         return elsewhere(connection, begun);
     }
     // Likewise, a block either finds the session or is noticed here.
-    if let Some(until_ms) = edge.service.accounts.block_news.until(&account, begun) {
+    if let Some(until_ms) = edge.service.accounts.block_notices.until(&account, begun) {
         live.forget(&edge);
         return refused(connection, Error::Banned { until_ms }.into(), encoding, begun);
     }
@@ -141,7 +141,7 @@ fn accepted(
     connection.grant = Some(logged_in.grant);
     connection.logged_in();
     let entry = &registration.entry;
-    edge.comings
+    edge.presence_notifier
         .logged_in(&account, (entry.logged_in_ms, entry.session));
     edge.runtime.session_opened(registration);
     let outcome = if logged_in.is_resumed {

@@ -3,7 +3,7 @@
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use tim_node_service::Error;
-use tim_node_service::accounts::Asker;
+use tim_node_service::accounts::Requester;
 use tim_node_service::accounts::password_change::{Change, PasswordChange};
 use tim_wire::structs::business;
 use tim_wire::{Command, ErrorCode, TimAck, TimReq};
@@ -15,7 +15,7 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
     let (Some(old), Some(new)) = (request.req_str, request.req_str2) else {
         return unchanged(connection);
     };
-    let asker = Asker::client(connection.address);
+    let requester = Requester::client(connection.address);
     connection.call(
         |service, principal| async move {
             let change = Change {
@@ -25,7 +25,7 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
                 old,
                 new,
             };
-            service.accounts.change_password(asker, change).await
+            service.accounts.change_password(requester, change).await
         },
         move |connection, changed| match changed {
             Ok(PasswordChange::Changed) => {

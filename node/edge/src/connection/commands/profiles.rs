@@ -85,7 +85,7 @@ impl Subject for Profiles {
                     AccountRow::Missing => missing.push(id),
                 }
             }
-            if service.accounts.users.are_elsewhere() {
+            if service.accounts.users.are_external() {
                 told.extend(users_elsewhere(&service, missing).await?);
             }
             Ok(told)

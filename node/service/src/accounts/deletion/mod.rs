@@ -26,13 +26,13 @@ use tim_store::Deletion;
 use tokio::sync::Notify;
 
 /// Mean interval between polls for deletions whose notification was missed or whose owner has changed.
-const LOOK_INTERVAL_MS: u64 = 10_000;
+const POLL_INTERVAL_MS: u64 = 10_000;
 /// The end of a deleted account's block: never.
 const FOR_EVER_MS: i64 = i64::MAX;
 
 /// Wakes the deletion task.
 #[derive(Debug, Default)]
-pub struct DeletionNews {
+pub struct DeletionSignal {
     /// Notified when a deletion has begun.
     begun: Notify,
 }
@@ -55,7 +55,7 @@ pub async fn begin(
     let Some(deletion) = record(accounts, account, sent).await? else {
         return Ok(None);
     };
-    let untold = blocks::tell_deleted(accounts, account).await;
+    let untold = blocks::notify_deleted(accounts, account).await;
     Ok(Some(Begun { deletion, untold }))
 }
 
@@ -76,7 +76,7 @@ pub(super) async fn record(
         accounts.find(account).await?;
     }
     // An external user who has never logged in may still have received messages.
-    let unknown_too = accounts.users.are_elsewhere();
+    let unknown_too = accounts.users.are_external();
     let databases = &accounts.runtime.databases;
     databases.begin_deletion(&wanted, unknown_too).await
 }
@@ -92,7 +92,7 @@ fn out_until_ms(accounts: &Accounts) -> i64 {
 
 /// Whether a deleted ID may be used again. With several data centres a deletion is final, so that late changes cannot undo it.
 fn frees_ids(accounts: &Accounts) -> bool {
-    accounts.users.are_elsewhere() && !accounts.replicates()
+    accounts.users.are_external() && !accounts.replicates()
 }
 
 fn settle_ms(runtime: &Runtime) -> i64 {
@@ -103,7 +103,7 @@ fn settle_ms(runtime: &Runtime) -> i64 {
 /// number.
 pub fn end_here(accounts: &Accounts, account: &AccountId) -> usize {
     accounts.forget(account);
-    accounts.deletion_news.begun.notify_one();
+    accounts.deletion_signal.begun.notify_one();
     blocks::end_here(accounts, account, out_until_ms(accounts))
 }
 
@@ -134,18 +134,18 @@ pub async fn run(accounts: Arc<Accounts>) {
         .await;
     let mut detached = HashSet::new();
     loop {
-        let wait_ms = match Box::pin(look(&accounts, &mut detached)).await {
-            Some(erasable_in_ms) => random::jittered_ms(LOOK_INTERVAL_MS).min(erasable_in_ms),
-            None => random::jittered_ms(LOOK_INTERVAL_MS),
+        let wait_ms = match Box::pin(poll(&accounts, &mut detached)).await {
+            Some(erasable_in_ms) => random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms),
+            None => random::jittered_ms(POLL_INTERVAL_MS),
         };
-        let news = accounts.deletion_news.begun.notified();
-        let _ = tokio::time::timeout(Duration::from_millis(wait_ms.max(1)), news).await;
+        let signal = accounts.deletion_signal.begun.notified();
+        let _ = tokio::time::timeout(Duration::from_millis(wait_ms.max(1)), signal).await;
     }
 }
 
 /// Polls all databases once and advances this node's deletions. Returns the milliseconds until the next detached
 /// account may be erased, if there is one.
-async fn look(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Option<u64> {
+async fn poll(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Option<u64> {
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
         if accounts.runtime.databases.trouble_at(&name).is_some() {
@@ -160,7 +160,7 @@ async fn look(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Op
     detached.retain(|account| known.contains(account));
     for deletion in &found {
         // This node missed the notification, so it may have sessions and stale cache entries.
-        if !accounts.was_told_deleted(&deletion.account) {
+        if !accounts.was_recently_deleted(&deletion.account) {
             // Evict first: the block notification does not stop a later login, which must not find the account cached.
             accounts.forget(&deletion.account);
             blocks::end_here(accounts, &deletion.account, out_until_ms(accounts));
@@ -173,7 +173,7 @@ async fn look(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Op
                 Ok(()) => {
                     detached.insert(deletion.account.clone());
                 }
-                Err(stopped) => stopped.tell(),
+                Err(stopped) => stopped.log(),
             }
         }
     }
@@ -197,7 +197,7 @@ async fn erase(accounts: &Arc<Accounts>, found: &[Deletion], detached: &HashSet<
                 accounts.runtime.metrics.account_deleted();
                 tracing::info!("an account has been deleted");
             }
-            Err(stopped) => stopped.tell(),
+            Err(stopped) => stopped.log(),
         }
     }
     next

@@ -26,7 +26,7 @@ pub(super) enum Stopped {
     Copying,
     /// On every attempt, the founder's successor had left the room.
     #[error("room membership kept changing while it was being read")]
-    Restless,
+    MembersChanging,
     /// The room's home did not store the event.
     #[error("a room's new founder could not be replicated")]
     NotRestated,
@@ -42,7 +42,7 @@ impl From<Report> for Stopped {
 
 impl Stopped {
     /// Logs at debug level: database errors are reported elsewhere, and the other causes are transient.
-    pub(super) fn tell(&self) {
+    pub(super) fn log(&self) {
         tracing::debug!(reason = %self, "the deletion of an account goes on later");
     }
 }
@@ -105,7 +105,7 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
             Detached::Again => {}
         }
     }
-    Err(Stopped::Restless)
+    Err(Stopped::MembersChanging)
 }
 
 /// Replicates this data centre's choice of a successor. The store reports the replacement until that has happened, and the

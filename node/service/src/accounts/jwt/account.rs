@@ -59,7 +59,7 @@ impl Accounts {
             let found = self.runtime.databases.find_account(account).await;
             found.map_err(Error::from)
         };
-        let has_passwords = !self.users.are_elsewhere();
+        let has_passwords = !self.users.are_external();
         let mut found = if has_passwords { find().await? } else { None };
         if found.is_none() {
             let is_usable = match tokens.config.create_accounts {

@@ -105,7 +105,7 @@ pub(super) enum Need {
     /// The token cannot be verified without a fetch.
     Now,
     /// There are no usable keys, and the last fetch was too recent to retry.
-    InVain,
+    Unavailable,
 }
 
 /// The cached keys and the time of their fetch.
@@ -140,7 +140,7 @@ impl Store {
         let keys = match self.usable(now) {
             Some(keys) => keys,
             None if may_read => return Need::Now,
-            None => return Need::InVain,
+            None => return Need::Unavailable,
         };
         let fresh = self
             .known
@@ -201,7 +201,7 @@ mod tests {
         assert!(store.usable(too_old).is_none());
         assert!(matches!(store.need(Some("a"), too_old), Need::Now));
         store.failed(too_old);
-        assert!(matches!(store.need(Some("a"), too_old), Need::InVain));
+        assert!(matches!(store.need(Some("a"), too_old), Need::Unavailable));
     }
 
     #[test]

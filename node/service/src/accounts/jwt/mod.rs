@@ -72,7 +72,7 @@ impl Tokens {
         let need = self.store.lock().need(key_id, clock::now());
         match need {
             Need::Nothing(keys) => return Ok(keys),
-            Need::InVain => return Err(Denied::NoKeys),
+            Need::Unavailable => return Err(Denied::NoKeys),
             // Another task is refreshing, and the cached keys are still usable.
             Need::Soon(keys) if self.reading.try_lock().is_err() => return Ok(keys),
             Need::Soon(_) | Need::Now => {}
@@ -82,7 +82,7 @@ impl Tokens {
         let need = self.store.lock().need(key_id, clock::now());
         match need {
             Need::Nothing(keys) => return Ok(keys),
-            Need::InVain => return Err(Denied::NoKeys),
+            Need::Unavailable => return Err(Denied::NoKeys),
             Need::Soon(_) | Need::Now => {}
         }
         let read = self.read().await;

@@ -38,7 +38,7 @@ pub struct Directory {
     /// The most recently read DSN, and its pool.
     open: Mutex<Option<(String, Foreign)>>,
     places: Semaphore,
-    rests_until: Mutex<Option<Instant>>,
+    backoff_until: Mutex<Option<Instant>>,
     pub(super) too_large: Mutex<Option<TooLarge>>,
     pub(super) board: Arc<Board>,
     unusable: LogLimit,
@@ -69,7 +69,7 @@ impl Directory {
         Self {
             open: Mutex::default(),
             places: Semaphore::new(config.requests_max as usize),
-            rests_until: Mutex::default(),
+            backoff_until: Mutex::default(),
             too_large: Mutex::default(),
             board,
             unusable: LogLimit::default(),
@@ -79,10 +79,10 @@ impl Directory {
 
     /// Returns whether the external database defines friendships or who may message whom.
     pub(super) fn has_relations(&self) -> bool {
-        self.judges_messages() || !self.config.roster.is_empty()
+        self.decides_messaging() || !self.config.roster.is_empty()
     }
 
-    pub(super) fn judges_messages(&self) -> bool {
+    pub(super) fn decides_messaging(&self) -> bool {
         !self.config.may_message.is_empty()
     }
 
@@ -98,20 +98,20 @@ impl Directory {
     ) -> Result<Found, Error> {
         let most = super::super::CREDENTIAL_BYTES_MAX;
         if name.is_empty() || name.len() > most || password.is_empty() || password.len() > most {
-            return Ok(Found::Nobody);
+            return Ok(Found::Unknown);
         }
         let rows = if self.finds_by_name() {
-            self.ask((LOGIN, &self.config.login), &[name], 2).await?
+            self.query((LOGIN, &self.config.login), &[name], 2).await?
         } else {
-            self.ask((LOGIN, &self.config.login), &[name, password], 1)
+            self.query((LOGIN, &self.config.login), &[name, password], 1)
                 .await?
         };
         let rows = rows.unwrap_or_default();
         let Some((id, rest)) = rows.first().and_then(|row| row.split_first()) else {
-            return Ok(Found::Nobody);
+            return Ok(Found::Unknown);
         };
         let Some(account) = self.account(accounts, id).await? else {
-            return Ok(Found::Nobody);
+            return Ok(Found::Unknown);
         };
         Ok(match rest.first() {
             Some(hash) => Found::Stored(account, self.hash(hash)),
@@ -130,7 +130,7 @@ impl Directory {
         accounts: &Accounts,
         name: &str,
     ) -> Result<Option<AccountId>, Error> {
-        let rows = self.ask((LOGIN, &self.config.login), &[name], 2).await?;
+        let rows = self.query((LOGIN, &self.config.login), &[name], 2).await?;
         match rows.unwrap_or_default().first().and_then(|row| row.first()) {
             Some(id) => self.account(accounts, id).await,
             None => Ok(None),
@@ -147,7 +147,7 @@ impl Directory {
         // An account that release 0.1.0 created under a padded or binary ID keeps that ID.
         if let ForeignValue::Text { raw: Some(raw), .. } = id
             && let Some(existing) = valid(raw)
-            && accounts.there(&existing).await?
+            && accounts.has_row(&existing).await?
         {
             return Ok(Some(existing));
         }
@@ -187,22 +187,22 @@ impl Directory {
         if self.config.exists.is_empty() {
             return Ok(true);
         }
-        self.says_yes((EXISTS, &self.config.exists), &[account.as_str()])
+        self.returns_positive((EXISTS, &self.config.exists), &[account.as_str()])
             .await
     }
 
     pub(super) async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         let asked = [from.as_str(), to.as_str()];
         let statement = (MAY_MESSAGE, self.config.may_message.as_str());
-        match self.says_yes(statement, &asked).await? {
+        match self.returns_positive(statement, &asked).await? {
             true => Ok(()),
             false => Err(Error::DeniedByPolicy),
         }
     }
 
     /// Returns whether the first row holds a positive number.
-    async fn says_yes(&self, statement: Statement<'_>, parameters: &[&str]) -> Result<bool, Error> {
-        let rows = self.ask(statement, parameters, 1).await?.unwrap_or_default();
+    async fn returns_positive(&self, statement: Statement<'_>, parameters: &[&str]) -> Result<bool, Error> {
+        let rows = self.query(statement, parameters, 1).await?.unwrap_or_default();
         let first = rows.first().and_then(|row| row.first());
         Ok(first.is_some_and(ForeignValue::is_positive))
     }
@@ -282,7 +282,7 @@ impl Directory {
     }
 
     /// Runs a statement. Returns `None` if the database rejects a parameter or a row.
-    pub(super) async fn ask(
+    pub(super) async fn query(
         &self,
         (key, text): Statement<'_>,
         parameters: &[&str],
@@ -292,7 +292,7 @@ impl Directory {
         let _place = place
             .map_err(|_| Error::overloaded("too many pending queries (accounts.database.requests_max)"))?;
         if self
-            .rests_until
+            .backoff_until
             .lock()
             .is_some_and(|until| Instant::now() < until)
         {
@@ -317,14 +317,14 @@ impl Directory {
     /// Returns the connection pool. The DSN file is read at first use and after each failure.
     fn pool(&self) -> Result<Foreign, String> {
         let mut open = self.open.lock();
-        let failed_before = self.rests_until.lock().is_some();
+        let failed_before = self.backoff_until.lock().is_some();
         if let Some((_, pool)) = open.as_ref().filter(|_| !failed_before) {
             return Ok(pool.clone());
         }
         let text = std::fs::read_to_string(&self.config.dsn_file)
             .map_err(|error| format!("{}: {error}", self.config.dsn_file.display()))?;
         let dsn = text.trim().to_owned();
-        *self.rests_until.lock() = None;
+        *self.backoff_until.lock() = None;
         if let Some((_, pool)) = open.as_ref().filter(|(known, _)| *known == dsn) {
             return Ok(pool.clone());
         }
@@ -340,7 +340,7 @@ impl Directory {
     }
 
     fn failed(&self, reason: &str) -> Error {
-        *self.rests_until.lock() = Some(Instant::now() + Duration::from_millis(self.config.rest_millis));
+        *self.backoff_until.lock() = Some(Instant::now() + Duration::from_millis(self.config.rest_millis));
         let report = Report::new(
             &causes::USER_DATABASE_FAILS,
             format!("accounts.database: {reason}"),

@@ -65,7 +65,7 @@ impl Directory {
     }
 
     async fn list(&self, statement: Statement<'_>, about: &str) -> Result<Vec<String>, Error> {
-        let rows = match self.ask(statement, &[about], 1).await? {
+        let rows = match self.query(statement, &[about], 1).await? {
             Some(rows) => rows,
             // Clients choose room IDs. A room without members does not exist, and its stored members are left alone.
             None if statement.0 == ROOM_MEMBERS => Vec::new(),

@@ -33,7 +33,7 @@ use tim_wire::TimAuth;
 /// Maximum pairs of accounts with a cached decision.
 const PERMISSIONS_MAX: u64 = 100_000;
 /// Lifetime of a cached decision when friendship is not required. The conversation's home enforces a newer block.
-const ANYONE_KEPT: Duration = Duration::from_secs(10);
+const PERMISSION_TTL: Duration = Duration::from_secs(10);
 
 /// The source of users.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ pub(super) enum Found {
     Account(AccountId),
     /// The password must still be verified against this hash.
     Stored(AccountId, String),
-    Nobody,
+    Unknown,
 }
 
 impl Users {
@@ -70,13 +70,13 @@ impl Users {
         match config.accounts.users {
             tim_config::Users::Own => {
                 let strangers_may_write = config.accounts.strangers_may_write;
-                Self::Own(strangers_may_write.then(|| Permissions::kept(ANYONE_KEPT)))
+                Self::Own(strangers_may_write.then(|| Permissions::kept(PERMISSION_TTL)))
             }
             tim_config::Users::Anyone => {
                 tracing::warn!(
                     "accounts.users is \"anyone\": any client that can reach this node can log in under any name without a password"
                 );
-                Self::Anyone(Permissions::kept(ANYONE_KEPT))
+                Self::Anyone(Permissions::kept(PERMISSION_TTL))
             }
             tim_config::Users::Database => {
                 let database = &config.accounts.database;
@@ -98,12 +98,12 @@ impl Users {
     }
 
     /// Returns whether users are defined outside the cluster's databases.
-    pub fn are_elsewhere(&self) -> bool {
+    pub fn are_external(&self) -> bool {
         !matches!(self, Self::Own(_))
     }
 
     /// Returns whether an account's ID derives from its login name.
-    pub(super) fn have_ids_of_their_names(&self) -> bool {
+    pub(super) fn derives_ids_from_names(&self) -> bool {
         !matches!(self, Self::Database(..))
     }
 
@@ -134,16 +134,16 @@ impl Users {
     }
 
     /// Returns whether the user source, instead of friendship, decides who may message whom.
-    pub fn judge_messages(&self) -> bool {
+    pub fn decides_messaging(&self) -> bool {
         match self {
             Self::Own(permissions) => permissions.is_some(),
             Self::Anyone(_) => true,
-            Self::Database(directory, ..) => directory.judges_messages(),
+            Self::Database(directory, ..) => directory.decides_messaging(),
         }
     }
 
     /// Returns the cached decision on whether `from` may message `to`, if there is one.
-    pub fn remembered(&self, from: &AccountId, to: &AccountId) -> Option<Result<(), Error>> {
+    pub fn cached_permission(&self, from: &AccountId, to: &AccountId) -> Option<Result<(), Error>> {
         let permissions = match self {
             Self::Own(None) => return None,
             Self::Own(Some(permissions)) | Self::Anyone(permissions) | Self::Database(_, permissions, _) => {
@@ -178,7 +178,7 @@ impl Users {
                 let id = AccountId::new(name)
                     .ok()
                     .filter(|_| accounts.runtime.ids.is_valid(name));
-                Some(Ok(id.map_or(Found::Nobody, Found::Account)))
+                Some(Ok(id.map_or(Found::Unknown, Found::Account)))
             }
             Self::Database(directory, ..) => {
                 let password = auth.pwd.as_deref().unwrap_or_default();
@@ -215,7 +215,7 @@ async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> R
 impl Accounts {
     /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation lists.
     pub async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
-        if let Some(known) = self.users.remembered(from, to) {
+        if let Some(known) = self.users.cached_permission(from, to) {
             return known;
         }
         let (permissions, answer) = match &self.users {
@@ -277,15 +277,15 @@ impl Accounts {
 
     /// Returns whether an external user source has the account, even if it has never logged in.
     #[crate::boxed]
-    pub async fn is_elsewhere(&self, account: &AccountId) -> Result<bool, Error> {
-        let may_exist = self.users.are_elsewhere() && self.runtime.ids.is_valid(account.as_str());
+    pub async fn is_external_user(&self, account: &AccountId) -> Result<bool, Error> {
+        let may_exist = self.users.are_external() && self.runtime.ids.is_valid(account.as_str());
         Ok(may_exist && self.exists(account).await?)
     }
 
     /// Creates an external user's row before its first login. Returns whether it has one.
     #[crate::boxed]
     pub async fn introduce(&self, account: &AccountId) -> Result<bool, Error> {
-        Ok(self.is_elsewhere(account).await? && self.ensure(account).await?)
+        Ok(self.is_external_user(account).await? && self.ensure(account).await?)
     }
 
     /// Creates a row without a password unless one exists. Returns `false` for a deleted account.
@@ -296,7 +296,7 @@ impl Accounts {
     /// Like [`Self::ensure`], and binds a new row to the name.
     pub(super) async fn ensure_named(&self, name: &LoginName) -> Result<bool, Error> {
         let account = &name.id;
-        if self.there(account).await? {
+        if self.has_row(account).await? {
             return Ok(true);
         }
         let row = Account {
@@ -306,7 +306,7 @@ impl Accounts {
         match self.create_account(&row).await? {
             Created::New => Ok(true),
             // Another request created it first, or it has been deleted.
-            Created::Exists => self.there(account).await,
+            Created::Exists => self.has_row(account).await,
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Maximum cached rooms.
 const ROOMS_MAX: u64 = 100_000;
 /// A room is evicted after this idle time.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(900);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(900);
 /// How long a request waits for a synchronisation. Progress is kept, and the next request continues it.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -38,7 +38,7 @@ impl KnownRooms {
     pub(super) fn kept(kept: Duration) -> Self {
         let rooms = Cache::builder()
             .max_capacity(ROOMS_MAX)
-            .time_to_idle(FORGOTTEN_AFTER)
+            .time_to_idle(IDLE_TIMEOUT)
             .build();
         Self { rooms, kept }
     }

@@ -3,7 +3,7 @@
 //! That happens when every node that knew of them has failed, or the whole cluster was stopped. One node per database
 //! scans for them periodically.
 
-use super::{Comings, record};
+use super::{PresenceNotifier, record};
 use crate::outbox::is_our_turn;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tim_node_runtime::random::jittered_ms;
 use tim_store::{Event, Happened};
 
 /// Mean interval between scans. The first scan waits as long, so that clients can reconnect.
-const LOOK_INTERVAL_MS: u64 = 20_000;
+const POLL_INTERVAL_MS: u64 = 20_000;
 /// Accounts per lookup.
 const PAGE: u32 = 1_000;
 /// Pause between pages, so that a scan does not delay other work.
@@ -22,31 +22,31 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// An account must be absent in two lookups this far apart, so that a reconnecting one is not reported offline.
 const ABSENCE: Duration = Duration::from_secs(10);
 
-pub(super) async fn look(comings: Arc<Comings>) {
+pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
     loop {
-        tokio::time::sleep(Duration::from_millis(jittered_ms(LOOK_INTERVAL_MS))).await;
+        tokio::time::sleep(Duration::from_millis(jittered_ms(POLL_INTERVAL_MS))).await;
         // Shard owners of the previous release do not know the sessions of a draining node.
-        if !comings.webhooks.tells_presence() || is_any_drained(&comings) {
+        if !notifier.webhooks.wants_presence() || is_any_drained(&notifier) {
             continue;
         }
-        for database in comings.runtime.databases.migrated() {
-            if is_our_turn(&comings.runtime, &database)
-                && comings.runtime.databases.trouble_at(&database).is_none()
+        for database in notifier.runtime.databases.migrated() {
+            if is_our_turn(&notifier.runtime, &database)
+                && notifier.runtime.databases.trouble_at(&database).is_none()
             {
-                Box::pin(walk(&comings, &database)).await;
+                Box::pin(scan(&notifier, &database)).await;
             }
         }
     }
 }
 
-fn is_any_drained(comings: &Comings) -> bool {
-    let members = comings.runtime.members.borrow();
+fn is_any_drained(notifier: &PresenceNotifier) -> bool {
+    let members = notifier.runtime.members.borrow();
     let mut members = members.nodes().values();
     members.any(|member| member.state == MemberState::Draining)
 }
 
-async fn walk(comings: &Comings, name: &DatabaseName) {
-    let Ok(database) = comings.runtime.databases.store().database(name) else {
+async fn scan(notifier: &PresenceNotifier, name: &DatabaseName) {
+    let Ok(database) = notifier.runtime.databases.store().database(name) else {
         return;
     };
     let mut last: Option<Event> = None;
@@ -59,12 +59,12 @@ async fn walk(comings: &Comings, name: &DatabaseName) {
             Some(Happened::Presence { account, .. }) => Some(account.clone()),
             _ => None,
         });
-        let mut absent = comings.runtime.absent_among(accounts.collect()).await;
+        let mut absent = notifier.runtime.absent_among(accounts.collect()).await;
         if !absent.is_empty() {
             tokio::time::sleep(ABSENCE).await;
-            absent = comings.runtime.absent_among(absent).await;
+            absent = notifier.runtime.absent_among(absent).await;
         }
-        tell(comings, absent).await;
+        report_offline(notifier, absent).await;
         last = page.last().cloned();
         if page.len() < PAGE as usize {
             return;
@@ -73,7 +73,7 @@ async fn walk(comings: &Comings, name: &DatabaseName) {
     }
 }
 
-async fn tell(comings: &Comings, absent: Vec<AccountId>) {
+async fn report_offline(notifier: &PresenceNotifier, absent: Vec<AccountId>) {
     if absent.is_empty() {
         return;
     }
@@ -82,13 +82,13 @@ async fn tell(comings: &Comings, absent: Vec<AccountId>) {
         "reporting accounts without a known session as offline"
     );
     // The next scan retries any failures.
-    let _ = record(comings, absent.clone(), false).await;
+    let _ = record(notifier, absent.clone(), false).await;
     for account in &absent {
-        comings.service.online_news.tell(account, false);
+        notifier.service.presence_feed.publish(account, false);
     }
-    let found = comings.runtime.look_up_all(absent).await.into_iter();
+    let found = notifier.runtime.look_up_all(absent).await.into_iter();
     for (account, _) in found.filter(|(_, sessions)| sessions.iter().any(SessionEntry::is_local)) {
         // It logged in while the offline event was being written.
-        comings.has_come(account);
+        notifier.report_online(account);
     }
 }

@@ -8,20 +8,20 @@ use std::time::Duration;
 use tim_core::time::Moment;
 
 #[derive(Debug)]
-pub(super) struct Kept<K: Hash + Eq> {
+pub(super) struct TagCache<K: Hash + Eq> {
     /// In insertion order, because reads do not promote: reconnects need the newest entries.
     tags: Mutex<LruCache<K, (Tag, Moment)>>,
     count_max: usize,
-    kept_ms: u64,
+    lifetime_ms: u64,
 }
 
-impl<K: Hash + Eq> Kept<K> {
-    pub(super) fn new(count_max: usize, kept_for: Duration) -> Self {
+impl<K: Hash + Eq> TagCache<K> {
+    pub(super) fn new(count_max: usize, lifetime: Duration) -> Self {
         Self {
             // A bounded cache would allocate its capacity at once.
             tags: Mutex::new(LruCache::unbounded()),
             count_max,
-            kept_ms: u64::try_from(kept_for.as_millis()).unwrap_or(u64::MAX),
+            lifetime_ms: u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX),
         }
     }
 
@@ -29,7 +29,7 @@ impl<K: Hash + Eq> Kept<K> {
     pub(super) fn insert(&self, key: K, tag: Tag, now: Moment) {
         let mut tags = self.tags.lock();
         tags.put(key, (tag, now));
-        self.tidy(&mut tags, now);
+        self.evict(&mut tags, now);
     }
 
     pub(super) fn get(&self, key: &K, now: Moment) -> Option<Tag> {
@@ -40,11 +40,11 @@ impl<K: Hash + Eq> Kept<K> {
 
     pub(super) fn count(&self, now: Moment) -> usize {
         let mut tags = self.tags.lock();
-        self.tidy(&mut tags, now);
+        self.evict(&mut tags, now);
         tags.len()
     }
 
-    fn tidy(&self, tags: &mut LruCache<K, (Tag, Moment)>, now: Moment) {
+    fn evict(&self, tags: &mut LruCache<K, (Tag, Moment)>, now: Moment) {
         let is_over = |tags: &LruCache<K, (Tag, Moment)>| {
             let oldest = tags.peek_lru();
             tags.len() > self.count_max || oldest.is_some_and(|(_, (_, since))| !self.is_kept(*since, now))
@@ -55,7 +55,7 @@ impl<K: Hash + Eq> Kept<K> {
     }
 
     fn is_kept(&self, since: Moment, now: Moment) -> bool {
-        now.since_ms(since) < self.kept_ms
+        now.since_ms(since) < self.lifetime_ms
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn oldest_tags_are_evicted_by_count_and_age() {
-        let kept = Kept::new(2, Duration::from_secs(10));
+        let kept = TagCache::new(2, Duration::from_secs(10));
         let at = |seconds: u64| Moment(seconds * 1_000);
         for number in 1..=3 {
             kept.insert(number, tag(number), at(number.into()));
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn zero_capacity_caches_nothing() {
-        let kept = Kept::new(0, Duration::from_secs(10));
+        let kept = TagCache::new(0, Duration::from_secs(10));
         kept.insert(1, tag(1), Moment(0));
         assert_eq!(kept.count(Moment(0)), 0);
     }

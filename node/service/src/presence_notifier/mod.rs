@@ -2,16 +2,16 @@
 //!
 //! The node that accepts a login reports the account as online. The owners of its presence shard detect that it is
 //! offline, even if its node fails, and repeat the departure until it has been reported. If the owners fail too,
-//! [`forgotten`] finds the accounts that the outboxes still record as online.
+//! [`stale`] finds the accounts that the outboxes still record as online.
 //!
 //! Sessions in other data centres count as online, so every data centre detects the end of an account's last session
 //! and notifies only its own clients. Webhooks receive local logins only, and an offline event follows only an online
 //! event.
 
-mod back;
-mod came;
-mod forgotten;
-mod gone;
+mod arrivals;
+mod cut_off;
+mod departures;
+mod stale;
 
 use crate::service::Service;
 use crate::webhooks::Webhooks;
@@ -28,7 +28,7 @@ use tim_store::Recipient;
 use tokio::sync::{Notify, mpsc};
 
 /// Timeout for a presence lookup.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Smallest limit of the login queue.
 const LOGINS_MIN: usize = 10_000;
 /// Watchers are not notified of older imported sessions: a new gateway imports all of them again.
@@ -36,7 +36,7 @@ const IMPORTED_LOGIN_AGE_MAX_MS: u64 = 30_000;
 
 /// A login that has yet to be reported.
 #[derive(Debug)]
-struct Came {
+struct Arrival {
     account: AccountId,
     /// The login time and session; of concurrent logins, only the first is reported. `None` reports the account
     /// regardless of other sessions, because it was reported offline.
@@ -47,12 +47,12 @@ struct Came {
 
 /// Receives logins and departures, and queues them for reporting.
 #[derive(Debug)]
-pub struct Comings {
+pub struct PresenceNotifier {
     runtime: Arc<Runtime>,
     service: Arc<Service>,
     webhooks: Arc<Webhooks>,
-    logins: came::Logins,
-    watched: back::Watched,
+    logins: arrivals::Logins,
+    watched: cut_off::Watched,
     gone: mpsc::UnboundedSender<Departure>,
     /// Accounts with a queued departure, to deduplicate the shard owners' repeats.
     waiting: Mutex<HashSet<AccountId>>,
@@ -65,78 +65,79 @@ pub struct Inputs {
 }
 
 /// Creates the notifier and the receiving end of its queue.
-pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings>, Inputs) {
+pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<PresenceNotifier>, Inputs) {
     let limits = &service.runtime.config.limits;
     let (gone, going) = mpsc::unbounded_channel();
     // The login of every open session fits, even after a quarter of the queue was freed.
-    let logins = came::Logins {
+    let logins = arrivals::Logins {
         queue: Mutex::new(Backlog::new(
             (2 * limits.connections_max as usize).max(LOGINS_MIN),
         )),
         added: Notify::new(),
     };
-    let comings = Comings {
+    let notifier = PresenceNotifier {
         runtime: Arc::clone(&service.runtime),
         service: Arc::clone(service),
         webhooks: Arc::clone(webhooks),
         logins,
-        watched: back::Watched::default(),
+        watched: cut_off::Watched::default(),
         gone,
         waiting: Mutex::default(),
     };
-    (Arc::new(comings), Inputs { gone: going })
+    (Arc::new(notifier), Inputs { gone: going })
 }
 
 /// Reports presence changes until the process ends.
 #[crate::boxed]
-pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
+pub async fn run(notifier: Arc<PresenceNotifier>, inputs: Inputs) {
     tokio::join!(
-        came::tell(Arc::clone(&comings)),
-        gone::tell(Arc::clone(&comings), inputs.gone),
-        back::run(Arc::clone(&comings)),
-        forgotten::look(comings),
+        arrivals::run(Arc::clone(&notifier)),
+        departures::run(Arc::clone(&notifier), inputs.gone),
+        cut_off::run(Arc::clone(&notifier)),
+        stale::run(notifier),
     );
 }
 
-impl Comings {
+impl PresenceNotifier {
     /// Queues a session's login for reporting.
     pub fn logged_in(&self, account: &AccountId, login: (u64, SessionId)) {
-        if self.webhooks.tells_presence() || self.service.online_news.is_watched() {
-            let is_open = |came: &Came| {
-                came.login
+        if self.webhooks.wants_presence() || self.service.presence_feed.is_watched() {
+            let is_open = |arrival: &Arrival| {
+                arrival
+                    .login
                     .is_none_or(|(_, session)| self.runtime.sessions.contains(session))
             };
-            let came = Came {
+            let arrival = Arrival {
                 account: account.clone(),
                 login: Some(login),
                 is_local: true,
             };
-            self.enqueue(came, is_open);
+            self.enqueue(arrival, is_open);
         }
     }
 
-    fn has_come(&self, account: AccountId) {
-        let came = Came {
+    fn report_online(&self, account: AccountId) {
+        let arrival = Arrival {
             account,
             login: None,
             is_local: true,
         };
-        self.enqueue(came, |_| true);
+        self.enqueue(arrival, |_| true);
     }
 
-    fn has_come_elsewhere(&self, account: &AccountId, login: Option<(u64, SessionId)>) {
-        if self.service.online_news.is_watched() {
-            let came = Came {
+    fn report_online_elsewhere(&self, account: &AccountId, login: Option<(u64, SessionId)>) {
+        if self.service.presence_feed.is_watched() {
+            let arrival = Arrival {
                 account: account.clone(),
                 login,
                 is_local: false,
             };
-            self.enqueue(came, |came| came.is_local);
+            self.enqueue(arrival, |arrival| arrival.is_local);
         }
     }
 
-    fn enqueue(&self, came: Came, is_current: impl Fn(&Came) -> bool) {
-        let dropped = self.logins.queue.lock().push(came, is_current);
+    fn enqueue(&self, arrival: Arrival, is_current: impl Fn(&Arrival) -> bool) {
+        let dropped = self.logins.queue.lock().push(arrival, is_current);
         self.logins.added.notify_one();
         if dropped > 0 {
             tracing::warn!(
@@ -153,14 +154,14 @@ impl Comings {
     }
 }
 
-impl Departures for Comings {
+impl Departures for PresenceNotifier {
     fn back(&self, sessions: Vec<Registration>) {
         for session in sessions {
             self.watched.add(session.account.clone(), None);
             if session.entry.is_local() {
-                self.has_come(session.account);
+                self.report_online(session.account);
             } else {
-                self.has_come_elsewhere(&session.account, None);
+                self.report_online_elsewhere(&session.account, None);
             }
         }
     }
@@ -169,7 +170,7 @@ impl Departures for Comings {
         let now_ms = u64::try_from(clock::wall_ms()).unwrap_or(0);
         for Registration { account, entry } in sessions {
             if now_ms.saturating_sub(entry.logged_in_ms) < IMPORTED_LOGIN_AGE_MAX_MS {
-                self.has_come_elsewhere(account, Some((entry.logged_in_ms, entry.session)));
+                self.report_online_elsewhere(account, Some((entry.logged_in_ms, entry.session)));
             }
         }
     }
@@ -185,16 +186,16 @@ impl Departures for Comings {
 }
 
 /// Writes an outbox event for each account whose recorded presence differs. Returns the accounts for which that failed.
-async fn record(comings: &Comings, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
-    if !comings.webhooks.tells_presence() {
+async fn record(notifier: &PresenceNotifier, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
+    if !notifier.webhooks.wants_presence() {
         return Vec::new();
     }
-    let to: &[Recipient] = &comings.webhooks.told_of_presence(online);
+    let to: &[Recipient] = &notifier.webhooks.presence_recipients(online);
     let at_ns = clock::wall_ns();
     // Per database, so that an unresponsive one does not hold up the writes to the others.
-    let parts = comings.runtime.databases.by_database(accounts).into_iter();
+    let parts = notifier.runtime.databases.by_database(accounts).into_iter();
     let parts = parts.map(|accounts| async move {
-        let put = comings
+        let put = notifier
             .runtime
             .databases
             .put_presence_events(&accounts, online, to, at_ns);

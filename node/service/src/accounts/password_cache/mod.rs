@@ -3,59 +3,59 @@
 //! A node caches its own verifications, and holds other nodes' tags for the accounts whose presence shards it owns.
 //! Both caches are in memory only, and bounded by count and age.
 
-mod kept;
+mod attempts;
 mod owners;
 mod tag;
-mod tries;
+mod tag_cache;
 
 pub use owners::run;
-pub(super) use owners::{knows, tell};
+pub(super) use owners::{look_up, publish};
 
+use attempts::Attempts;
 use aws_lc_rs::hmac;
-use kept::Kept;
 use owners::Waiting;
 use std::time::Duration;
 use tag::{Tag, TagName};
+use tag_cache::TagCache;
 use tim_config::Passwords;
 use tim_core::id::AccountId;
 use tim_core::placement::SHARD_REPLICAS;
 use tim_node_runtime::clock;
 use tim_peer::passwords::TagBytes;
 use tokio::sync::Semaphore;
-use tries::Tries;
 
 /// Maximum concurrent lookups at other nodes. Further logins are hashed without one.
-const ASKING_MAX: usize = 1_024;
+const LOOKUPS_MAX: usize = 1_024;
 
 /// This node's part of the password cache.
 #[derive(Debug)]
-pub struct Remembered {
+pub struct PasswordCache {
     key: hmac::Key,
-    kept_for: Duration,
+    lifetime: Duration,
     /// Tags that this node has verified, or that a shard owner has confirmed.
-    own: Kept<AccountId>,
+    own: TagCache<AccountId>,
     /// Tags that other nodes have verified.
-    others: Kept<TagName>,
-    tries: Tries,
+    others: TagCache<TagName>,
+    attempts: Attempts,
     is_off: bool,
     waiting: Waiting,
-    asking: Semaphore,
+    lookups: Semaphore,
 }
 
-impl Remembered {
+impl PasswordCache {
     pub fn new(config: &Passwords, key: hmac::Key) -> Self {
         let count_max = u64::from(config.remembered_max);
-        let kept_for = Duration::from_secs(config.remembered_seconds);
+        let lifetime = Duration::from_secs(config.remembered_seconds);
         Self {
             key,
-            kept_for,
-            own: Kept::new(config.remembered_max as usize, kept_for),
+            lifetime,
+            own: TagCache::new(config.remembered_max as usize, lifetime),
             // Each tag goes to `SHARD_REPLICAS` owners, so a node receives that many times its own number.
-            others: Kept::new(config.remembered_max as usize * SHARD_REPLICAS, kept_for),
-            tries: Tries::new(count_max),
+            others: TagCache::new(config.remembered_max as usize * SHARD_REPLICAS, lifetime),
+            attempts: Attempts::new(count_max),
             is_off: count_max == 0,
             waiting: Waiting::default(),
-            asking: Semaphore::new(ASKING_MAX),
+            lookups: Semaphore::new(LOOKUPS_MAX),
         }
     }
 
@@ -64,30 +64,30 @@ impl Remembered {
     }
 
     /// Returns whether this node has recently verified the tag's password.
-    pub(super) fn knows(&self, account: &AccountId, tag: &Tag) -> bool {
+    pub(super) fn contains(&self, account: &AccountId, tag: &Tag) -> bool {
         let known = self.own.get(account, clock::now());
         known.is_some_and(|known| known.is(tag))
     }
 
     /// Counts an attempt from a rate-limited address against the account's own limit. Returns whether the cache may be
     /// checked.
-    pub(super) fn may_be_tried(&self, account: &AccountId) -> bool {
-        self.tries.take(account, clock::now())
+    pub(super) fn take_attempt(&self, account: &AccountId) -> bool {
+        self.attempts.take(account, clock::now())
     }
 
-    fn remember(&self, account: &AccountId, tag: Tag) {
+    fn insert(&self, account: &AccountId, tag: Tag) {
         self.own.insert(account.clone(), tag, clock::now());
     }
 
     /// Restarts the lifetime of an account's tag and returns it, unless it has been evicted.
     fn renew(&self, account: &AccountId) -> Option<Tag> {
         let tag = self.own.get(account, clock::now())?;
-        self.remember(account, tag);
+        self.insert(account, tag);
         Some(tag)
     }
 
     /// Stores tags from other nodes.
-    pub fn keep(&self, tags: impl IntoIterator<Item = TagBytes>) {
+    pub fn store_for_peers(&self, tags: impl IntoIterator<Item = TagBytes>) {
         let now = clock::now();
         for tag in tags.into_iter().map(Tag::from_bytes) {
             self.others.insert(tag.name(), tag, now);
@@ -101,7 +101,7 @@ impl Remembered {
     }
 
     /// Returns whether a tag is held for other nodes.
-    pub fn keeps(&self, tag: &TagBytes) -> bool {
+    pub fn holds_for_peers(&self, tag: &TagBytes) -> bool {
         let tag = Tag::from_bytes(*tag);
         let kept = self.others.get(&tag.name(), clock::now());
         kept.is_some_and(|kept| kept.is(&tag))
@@ -112,50 +112,50 @@ impl Remembered {
 mod tests {
     use super::*;
 
-    fn remembered(config: &Passwords) -> Remembered {
-        Remembered::new(config, hmac::Key::new(hmac::HMAC_SHA256, &[7; 32]))
+    fn cache(config: &Passwords) -> PasswordCache {
+        PasswordCache::new(config, hmac::Key::new(hmac::HMAC_SHA256, &[7; 32]))
     }
 
     #[test]
     fn only_the_verified_password_is_cached() {
-        let remembered = remembered(&Passwords::default());
+        let cache = cache(&Passwords::default());
         let (alice, bob) = (AccountId::new("alice").unwrap(), AccountId::new("bob").unwrap());
-        let tag = remembered.tag(&alice, "$stored$1", "secret");
-        remembered.remember(&alice, tag);
-        assert!(remembered.knows(&alice, &tag));
+        let tag = cache.tag(&alice, "$stored$1", "secret");
+        cache.insert(&alice, tag);
+        assert!(cache.contains(&alice, &tag));
         let knows =
-            |account, stored, password| remembered.knows(account, &remembered.tag(account, stored, password));
+            |account, stored, password| cache.contains(account, &cache.tag(account, stored, password));
         assert!(!knows(&alice, "$stored$1", "other"));
         assert!(!knows(&alice, "$stored$2", "secret"), "the password was changed");
         assert!(!knows(&bob, "$stored$1", "secret"));
-        assert!(!remembered.keeps(&tag.bytes()), "no peer has sent it");
+        assert!(!cache.holds_for_peers(&tag.bytes()), "no peer has sent it");
     }
 
     #[test]
     fn peer_tags_are_compared_in_full() {
-        let remembered = remembered(&Passwords::default());
+        let cache = cache(&Passwords::default());
         let mut tag: TagBytes = [3; 32];
-        remembered.keep([tag]);
-        assert!(remembered.keeps(&tag));
+        cache.store_for_peers([tag]);
+        assert!(cache.holds_for_peers(&tag));
         tag[31] ^= 1;
-        assert!(!remembered.keeps(&tag));
+        assert!(!cache.holds_for_peers(&tag));
     }
 
     #[test]
     fn cache_is_bounded_and_can_be_disabled() {
-        let bounded = remembered(&Passwords {
+        let bounded = cache(&Passwords {
             remembered_max: 10,
             ..Passwords::default()
         });
         let tag = |number: u8| [number; 32];
-        bounded.keep((0..100).map(tag));
+        bounded.store_for_peers((0..100).map(tag));
         assert_eq!(bounded.counts().1, 20);
-        assert!(bounded.keeps(&tag(99)), "the last ones stay");
-        let off = remembered(&Passwords {
+        assert!(bounded.holds_for_peers(&tag(99)), "the last ones stay");
+        let off = cache(&Passwords {
             remembered_max: 0,
             ..Passwords::default()
         });
-        off.keep([tag(1)]);
-        assert!(!off.keeps(&tag(1)));
+        off.store_for_peers([tag(1)]);
+        assert!(!off.holds_for_peers(&tag(1)));
     }
 }

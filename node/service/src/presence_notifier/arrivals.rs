@@ -1,6 +1,6 @@
 //! Reports accounts that come online.
 
-use super::{ANSWER_LIMIT, Came, Comings, record};
+use super::{Arrival, PresenceNotifier, RESPONSE_TIMEOUT, record};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const BACKOFF: Backoff = Backoff::from_millis(200, 30_000);
 /// Logins that have not been reported yet.
 #[derive(Debug)]
 pub(super) struct Logins {
-    pub(super) queue: Mutex<Backlog<Came>>,
+    pub(super) queue: Mutex<Backlog<Arrival>>,
     pub(super) added: Notify,
 }
 
@@ -30,52 +30,55 @@ struct Unrecorded {
     added: Notify,
 }
 
-pub(super) async fn tell(comings: Arc<Comings>) {
+pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
     let unrecorded = Unrecorded::default();
-    tokio::join!(report(&comings, &unrecorded), record_later(&comings, &unrecorded));
+    tokio::join!(
+        report(&notifier, &unrecorded),
+        record_later(&notifier, &unrecorded)
+    );
 }
 
-async fn report(comings: &Comings, unrecorded: &Unrecorded) {
-    let logins = &comings.logins;
+async fn report(notifier: &PresenceNotifier, unrecorded: &Unrecorded) {
+    let logins = &notifier.logins;
     loop {
         let batch = logins.queue.lock().take(AT_ONCE);
         if batch.is_empty() {
             logins.added.notified().await;
             continue;
         }
-        if comings.service.online_news.is_watched() {
-            tell_watchers(comings, &batch).await;
+        if notifier.service.presence_feed.is_watched() {
+            notify_watchers(notifier, &batch).await;
         }
-        let local = batch.into_iter().filter(|came| came.is_local);
-        let mut accounts: Vec<AccountId> = local.map(|came| came.account).collect();
+        let local = batch.into_iter().filter(|arrival| arrival.is_local);
+        let mut accounts: Vec<AccountId> = local.map(|arrival| arrival.account).collect();
         accounts.sort_unstable();
         accounts.dedup();
-        unrecorded.add(comings, Box::pin(record(comings, accounts, true)).await);
+        unrecorded.add(notifier, Box::pin(record(notifier, accounts, true)).await);
         // Nothing above waits if only watchers are notified.
         tokio::task::yield_now().await;
     }
 }
 
 impl Unrecorded {
-    fn add(&self, comings: &Comings, failed: Vec<AccountId>) {
+    fn add(&self, notifier: &PresenceNotifier, failed: Vec<AccountId>) {
         if failed.is_empty() {
             return;
         }
         let mut accounts = self.accounts.lock();
         accounts.extend(failed);
-        if accounts.len() > 2 * comings.runtime.sessions.count() + AT_ONCE {
-            accounts.retain(|account| has_session(comings, account));
+        if accounts.len() > 2 * notifier.runtime.sessions.count() + AT_ONCE {
+            accounts.retain(|account| has_session(notifier, account));
         }
         self.added.notify_one();
     }
 }
 
-fn has_session(comings: &Comings, account: &AccountId) -> bool {
-    !comings.runtime.local_accounts.sessions_of(account).is_empty()
+fn has_session(notifier: &PresenceNotifier, account: &AccountId) -> bool {
+    !notifier.runtime.local_accounts.sessions_of(account).is_empty()
 }
 
 /// Retries as long as an account is online: afterwards there is nothing to report.
-async fn record_later(comings: &Comings, unrecorded: &Unrecorded) {
+async fn record_later(notifier: &PresenceNotifier, unrecorded: &Unrecorded) {
     let mut failures = 0;
     loop {
         let is_empty = unrecorded.accounts.lock().is_empty();
@@ -88,27 +91,27 @@ async fn record_later(comings: &Comings, unrecorded: &Unrecorded) {
         failures = failures.saturating_add(1);
         let accounts = Vec::from_iter(std::mem::take(&mut *unrecorded.accounts.lock()));
         for chunk in accounts.chunks(AT_ONCE) {
-            let online = chunk.iter().filter(|account| has_session(comings, account));
+            let online = chunk.iter().filter(|account| has_session(notifier, account));
             let online: Vec<AccountId> = online.cloned().collect();
-            unrecorded.add(comings, Box::pin(record(comings, online, true)).await);
+            unrecorded.add(notifier, Box::pin(record(notifier, online, true)).await);
         }
     }
 }
 
 /// Notifies watchers of the accounts that had no earlier session.
-async fn tell_watchers(comings: &Comings, batch: &[Came]) {
-    let accounts = batch.iter().map(|came| came.account.clone()).collect();
-    let found = tokio::time::timeout(ANSWER_LIMIT, comings.runtime.look_up_all(accounts)).await;
+async fn notify_watchers(notifier: &PresenceNotifier, batch: &[Arrival]) {
+    let accounts = batch.iter().map(|arrival| arrival.account.clone()).collect();
+    let found = tokio::time::timeout(RESPONSE_TIMEOUT, notifier.runtime.look_up_all(accounts)).await;
     // If the lookup times out, all are reported: a duplicate is better than a lost event.
     let found = found.unwrap_or_default();
-    for came in batch {
-        let sessions = found.iter().filter(|(account, _)| *account == came.account);
+    for arrival in batch {
+        let sessions = found.iter().filter(|(account, _)| *account == arrival.account);
         let mut sessions = sessions.flat_map(|(_, sessions)| sessions);
-        let was_there = came
+        let was_online = arrival
             .login
             .is_some_and(|own| sessions.any(|entry| (entry.logged_in_ms, entry.session) < own));
-        if !was_there {
-            comings.service.online_news.tell(&came.account, true);
+        if !was_online {
+            notifier.service.presence_feed.publish(&arrival.account, true);
         }
     }
 }

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// How long a login waits for the owners before it hashes the password, which takes a tenth of this.
-const ASK_LIMIT: Duration = Duration::from_millis(150);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(150);
 /// Maximum queued tags. Further ones are not sent.
 const WAITING_MAX: usize = 16_384;
 /// How long tags are batched before they are sent.
@@ -52,36 +52,36 @@ impl Waiting {
 }
 
 /// Caches a verified password locally, and queues its tag for the owners.
-pub(in crate::accounts) fn tell(accounts: &Accounts, account: &AccountId, tag: Tag) {
-    let remembered = &accounts.remembered;
-    if !remembered.is_off {
-        remembered.remember(account, tag);
-        remembered.waiting.push(account, tag);
+pub(in crate::accounts) fn publish(accounts: &Accounts, account: &AccountId, tag: Tag) {
+    let cache = &accounts.password_cache;
+    if !cache.is_off {
+        cache.insert(account, tag);
+        cache.waiting.push(account, tag);
     }
 }
 
 /// Returns whether any node has recently verified the password, and if so caches it locally.
-pub(in crate::accounts) async fn knows(accounts: &Accounts, account: &AccountId, tag: Tag) -> bool {
-    if accounts.remembered.is_off {
+pub(in crate::accounts) async fn look_up(accounts: &Accounts, account: &AccountId, tag: Tag) -> bool {
+    if accounts.password_cache.is_off {
         return false;
     }
     let mut span = Span::root(&names::PASSWORD_LOOKUP, Kind::Internal);
-    let known = ask(accounts, account, &tag.bytes()).await;
+    let known = query_owners(accounts, account, &tag.bytes()).await;
     let source = if known { "owners" } else { "hash" };
     span.set(attribute(&names::PASSWORD_SOURCE, source));
     if known {
         // An owner may be new after a view change.
-        tell(accounts, account, tag);
+        publish(accounts, account, tag);
     }
     known
 }
 
-async fn ask(accounts: &Accounts, account: &AccountId, tag: &TagBytes) -> bool {
-    let remembered = &accounts.remembered;
-    if remembered.keeps(tag) {
+async fn query_owners(accounts: &Accounts, account: &AccountId, tag: &TagBytes) -> bool {
+    let cache = &accounts.password_cache;
+    if cache.holds_for_peers(tag) {
         return true;
     }
-    let Ok(_place) = remembered.asking.try_acquire() else {
+    let Ok(_place) = cache.lookups.try_acquire() else {
         return false;
     };
     let view = accounts.runtime.view.load_full();
@@ -97,7 +97,9 @@ async fn ask(accounts: &Accounts, account: &AccountId, tag: &TagBytes) -> bool {
         }
         false
     };
-    tokio::time::timeout(ASK_LIMIT, one_does).await.unwrap_or(false)
+    tokio::time::timeout(LOOKUP_TIMEOUT, one_does)
+        .await
+        .unwrap_or(false)
 }
 
 fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a NodeName> + use<'a> {
@@ -111,11 +113,11 @@ fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a N
 /// Sends new tags to their owners and resends those of live sessions, until the process ends.
 #[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
-    tokio::join!(tell_what_is_new(&accounts), repeat(&accounts));
+    tokio::join!(publish_queued(&accounts), repeat(&accounts));
 }
 
-async fn tell_what_is_new(accounts: &Accounts) {
-    let waiting = &accounts.remembered.waiting;
+async fn publish_queued(accounts: &Accounts) {
+    let waiting = &accounts.password_cache.waiting;
     loop {
         waiting.come.notified().await;
         tokio::time::sleep(GATHER).await;
@@ -129,8 +131,8 @@ async fn tell_what_is_new(accounts: &Accounts) {
 /// Resends the tags of live sessions: to new owners after a view change, and to all owners before the tags expire.
 async fn repeat(accounts: &Accounts) {
     let mut members = accounts.runtime.members.clone();
-    let mut told = members.borrow_and_update().clone();
-    let interval = (accounts.remembered.kept_for / 2).max(REPEAT_INTERVAL_MIN);
+    let mut previous = members.borrow_and_update().clone();
+    let interval = (accounts.password_cache.lifetime / 2).max(REPEAT_INTERVAL_MIN);
     let mut whole_at = Instant::now() + interval;
     loop {
         let whole = tokio::select! {
@@ -144,22 +146,22 @@ async fn repeat(accounts: &Accounts) {
         let present = members.borrow_and_update().clone();
         if whole {
             whole_at = Instant::now() + interval;
-        } else if present.view().hash() == told.view().hash() {
+        } else if present.view().hash() == previous.view().hash() {
             continue;
         }
-        let is_told = |account: &AccountId, owner: &NodeName| {
-            !whole && owners(account, told.view()).any(|before| before == owner)
+        let has_tag = |account: &AccountId, owner: &NodeName| {
+            !whole && owners(account, previous.view()).any(|before| before == owner)
         };
-        let untold = |account: &AccountId| {
+        let missing = |account: &AccountId| {
             let owners = owners(account, present.view());
-            owners.filter(|owner| !is_told(account, owner)).collect()
+            owners.filter(|owner| !has_tag(account, owner)).collect()
         };
-        walk(accounts, untold).await;
-        told = present;
+        resend(accounts, missing).await;
+        previous = present;
     }
 }
 
-async fn walk<'a>(accounts: &Accounts, to: impl Fn(&AccountId) -> Vec<&'a NodeName>) {
+async fn resend<'a>(accounts: &Accounts, to: impl Fn(&AccountId) -> Vec<&'a NodeName>) {
     let mut pace = tokio::time::interval(REPEAT_PAUSE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut after: Option<AccountId> = None;
@@ -174,7 +176,7 @@ async fn walk<'a>(accounts: &Accounts, to: impl Fn(&AccountId) -> Vec<&'a NodeNa
             return;
         }
         let tagged = ids.into_iter().filter_map(|online| {
-            let tag = accounts.remembered.renew(&online.account)?;
+            let tag = accounts.password_cache.renew(&online.account)?;
             Some((online.account, tag))
         });
         send(accounts, tagged.collect(), &to);
@@ -195,7 +197,7 @@ fn send<'a>(
     }
     for (owner, tags) in by_owner {
         if *owner == accounts.runtime.name {
-            accounts.remembered.keep(tags);
+            accounts.password_cache.store_for_peers(tags);
             continue;
         }
         for tags in tags.chunks(TAGS_MAX) {

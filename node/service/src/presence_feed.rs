@@ -1,8 +1,8 @@
 //! A cluster-wide feed of presence changes for watchers: admin API connections on any node.
 //!
-//! Each node publishes the changes that it detects ([`crate::comings`]), but only while it has a subscriber. A node
-//! with watchers subscribes to itself and, over one stream each, to every other node. Missed events are not replayed: a
-//! watcher that lags gets an error and ends.
+//! Each node publishes the changes that it detects ([`crate::presence_notifier`]), but only while it has a subscriber.
+//! A node with watchers subscribes to itself and, over one stream each, to every other node. Missed events are not
+//! replayed: a watcher that lags gets an error and ends.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,22 +20,22 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// An account went online or offline.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct News {
+pub struct PresenceChange {
     pub account: AccountId,
     pub online: bool,
 }
 
 /// The presence changes of this node and of the whole cluster.
 #[derive(Debug)]
-pub struct OnlineNews {
+pub struct PresenceFeed {
     runtime: Arc<Runtime>,
-    own: broadcast::Sender<News>,
-    all: broadcast::Sender<News>,
+    own: broadcast::Sender<PresenceChange>,
+    all: broadcast::Sender<PresenceChange>,
     /// The number of [`Watcher`]s on this node.
     watchers: watch::Sender<usize>,
 }
 
-impl OnlineNews {
+impl PresenceFeed {
     pub fn new(runtime: Arc<Runtime>) -> Self {
         Self {
             runtime,
@@ -49,47 +49,47 @@ impl OnlineNews {
 /// A subscription to the whole cluster's presence changes.
 #[derive(Debug)]
 pub struct Watcher {
-    news: broadcast::Receiver<News>,
-    source: Arc<OnlineNews>,
+    changes: broadcast::Receiver<PresenceChange>,
+    source: Arc<PresenceFeed>,
 }
 
 /// The watcher has lagged and missed events.
 #[derive(Debug)]
 pub struct Missed;
 
-impl OnlineNews {
+impl PresenceFeed {
     /// Returns whether this node's changes have a subscriber.
     pub fn is_watched(&self) -> bool {
         self.own.receiver_count() > 0
     }
 
     /// Publishes that an account has opened its first session, or closed its last one.
-    pub fn tell(&self, account: &AccountId, online: bool) {
+    pub fn publish(&self, account: &AccountId, online: bool) {
         let account = account.clone();
         // There may be no subscriber.
-        let _ = self.own.send(News { account, online });
+        let _ = self.own.send(PresenceChange { account, online });
     }
 
     /// Subscribes to the changes that this node detects.
-    pub fn of_this_node(&self) -> broadcast::Receiver<News> {
+    pub fn subscribe_local(&self) -> broadcast::Receiver<PresenceChange> {
         self.own.subscribe()
     }
 }
 
 impl Watcher {
     /// Starts watching. Other nodes' events arrive once their streams are connected.
-    pub fn new(source: &Arc<OnlineNews>) -> Self {
-        let news = source.all.subscribe();
+    pub fn new(source: &Arc<PresenceFeed>) -> Self {
+        let changes = source.all.subscribe();
         source.watchers.send_modify(|count| *count += 1);
         Self {
-            news,
+            changes,
             source: Arc::clone(source),
         }
     }
 
     #[crate::boxed]
-    pub async fn next(&mut self) -> Result<News, Missed> {
-        self.news.recv().await.map_err(|_| Missed)
+    pub async fn next(&mut self) -> Result<PresenceChange, Missed> {
+        self.changes.recv().await.map_err(|_| Missed)
     }
 }
 
@@ -102,7 +102,7 @@ impl Drop for Watcher {
 
 /// Subscribes to all nodes while this node has a watcher.
 #[crate::boxed]
-pub async fn follow(source: Arc<OnlineNews>) {
+pub async fn follow(source: Arc<PresenceFeed>) {
     let mut watchers = source.watchers.subscribe();
     loop {
         if watchers.wait_for(|count| *count > 0).await.is_err() {
@@ -116,12 +116,12 @@ pub async fn follow(source: Arc<OnlineNews>) {
 }
 
 /// Subscribes to this node and to every other member, following membership changes. Runs until it is dropped.
-async fn listen(source: &Arc<OnlineNews>) {
+async fn listen(source: &Arc<PresenceFeed>) {
     let mut members = source.runtime.members.clone();
     // Dropping the set aborts its tasks.
     let mut tasks = JoinSet::new();
-    tasks.spawn(hear_own(Arc::clone(source)));
-    let mut heard: HashMap<NodeName, tokio::task::AbortHandle> = HashMap::new();
+    tasks.spawn(forward_local(Arc::clone(source)));
+    let mut streams: HashMap<NodeName, tokio::task::AbortHandle> = HashMap::new();
     loop {
         let others: Vec<NodeName> = {
             let members = members.borrow_and_update();
@@ -131,7 +131,7 @@ async fn listen(source: &Arc<OnlineNews>) {
                 .filter(|name| **name != source.runtime.name);
             names.cloned().collect()
         };
-        heard.retain(|name, task| {
+        streams.retain(|name, task| {
             let stays = others.contains(name);
             if !stays {
                 task.abort();
@@ -139,9 +139,9 @@ async fn listen(source: &Arc<OnlineNews>) {
             stays
         });
         for name in others {
-            heard
+            streams
                 .entry(name.clone())
-                .or_insert_with(|| tasks.spawn(hear(Arc::clone(source), name)));
+                .or_insert_with(|| tasks.spawn(forward_peer(Arc::clone(source), name)));
         }
         if members.changed().await.is_err() {
             return;
@@ -149,12 +149,12 @@ async fn listen(source: &Arc<OnlineNews>) {
     }
 }
 
-async fn hear_own(source: Arc<OnlineNews>) {
-    let mut news = source.of_this_node();
+async fn forward_local(source: Arc<PresenceFeed>) {
+    let mut changes = source.subscribe_local();
     loop {
-        match news.recv().await {
+        match changes.recv().await {
             // The last watcher may be gone.
-            Ok(news) => drop(source.all.send(news)),
+            Ok(change) => drop(source.all.send(change)),
             Err(broadcast::error::RecvError::Lagged(missed)) => {
                 tracing::warn!(missed, "presence events were dropped");
             }
@@ -163,13 +163,13 @@ async fn hear_own(source: Arc<OnlineNews>) {
     }
 }
 
-async fn hear(source: Arc<OnlineNews>, name: NodeName) {
+async fn forward_peer(source: Arc<PresenceFeed>, name: NodeName) {
     loop {
         if let Some(mut stream) = source.runtime.peers.watch_online(&name).await {
-            while let Some(Ok(told)) = stream.next().await {
-                if let Ok(account) = AccountId::new(told.account) {
-                    let online = told.online;
-                    let _ = source.all.send(News { account, online });
+            while let Some(Ok(change)) = stream.next().await {
+                if let Ok(account) = AccountId::new(change.account) {
+                    let online = change.online;
+                    let _ = source.all.send(PresenceChange { account, online });
                 }
             }
         }

@@ -14,23 +14,23 @@ use tim_core::time::Moment;
 /// Attempts per minute and account: more than one user's devices need.
 const PER_MINUTE: u32 = 10;
 /// An idle meter has refilled after this time.
-const KEPT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The rate of attempts per account.
 #[derive(Debug)]
-pub(super) struct Tries {
+pub(super) struct Attempts {
     rate: Option<Rate>,
     meters: Cache<AccountId, Arc<Mutex<Meter>>>,
 }
 
-impl Tries {
+impl Attempts {
     /// Tracks at most `accounts_max` accounts.
     pub(super) fn new(accounts_max: u64) -> Self {
         Self {
             rate: Rate::per_minute(PER_MINUTE),
             meters: Cache::builder()
                 .max_capacity(accounts_max)
-                .time_to_idle(KEPT)
+                .time_to_idle(IDLE_TIMEOUT)
                 .build(),
         }
     }
@@ -49,12 +49,12 @@ mod tests {
 
     #[test]
     fn attempts_are_limited_per_account() {
-        let tries = Tries::new(10);
+        let attempts = Attempts::new(10);
         let (anna, otto) = (AccountId::new("anna").unwrap(), AccountId::new("otto").unwrap());
         let begun = Moment(1_000_000);
-        let taken = (0..100).filter(|_| tries.take(&anna, begun)).count();
+        let taken = (0..100).filter(|_| attempts.take(&anna, begun)).count();
         assert_eq!(taken, PER_MINUTE as usize);
-        assert!(tries.take(&otto, begun));
-        assert!(tries.take(&anna, begun.plus_ms(60_000)));
+        assert!(attempts.take(&otto, begun));
+        assert!(attempts.take(&anna, begun.plus_ms(60_000)));
     }
 }

@@ -1,6 +1,6 @@
 //! Withdraws the offline notices of accounts that were only unreachable.
 
-use super::{ANSWER_LIMIT, Comings};
+use super::{PresenceNotifier, RESPONSE_TIMEOUT};
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -50,8 +50,8 @@ impl Watched {
 }
 
 /// Watches an account whose data centre is unreachable. Presence owners recognise only the same session, and only for minutes.
-pub(super) fn watch_if_cut_off(comings: &Comings, departure: &Departure) {
-    let Some(data_centers) = &comings.runtime.data_centers else {
+pub(super) fn watch_if_cut_off(notifier: &PresenceNotifier, departure: &Departure) {
+    let Some(data_centers) = &notifier.runtime.data_centers else {
         return;
     };
     let foreign = departure
@@ -62,23 +62,23 @@ pub(super) fn watch_if_cut_off(comings: &Comings, departure: &Departure) {
         .map(|session| session.data_center)
         .find(|peer| !data_centers.is_reachable(*peer));
     if cut_off.is_some() {
-        comings.watched.add(departure.account.clone(), cut_off);
+        notifier.watched.add(departure.account.clone(), cut_off);
     }
 }
 
-pub(super) async fn run(comings: Arc<Comings>) {
-    let watched = &comings.watched;
+pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
+    let watched = &notifier.watched;
     loop {
         let is_empty = watched.accounts.lock().is_empty();
         if is_empty {
             watched.added.notified().await;
         }
-        for accounts in due(&comings).chunks(LOOKUP_MAX) {
-            let lookup = comings.runtime.look_up_all(accounts.to_vec());
-            let found = tokio::time::timeout(ANSWER_LIMIT, lookup)
+        for accounts in due(&notifier).chunks(LOOKUP_MAX) {
+            let lookup = notifier.runtime.look_up_all(accounts.to_vec());
+            let found = tokio::time::timeout(RESPONSE_TIMEOUT, lookup)
                 .await
                 .unwrap_or_default();
-            let withdraw = |(account, sessions)| withdraw(&comings, account, sessions);
+            let withdraw = |(account, sessions)| withdraw(&notifier, account, sessions);
             Box::pin(futures::stream::iter(found).for_each_concurrent(NOTICES_AT_ONCE, withdraw)).await;
         }
         tokio::time::sleep(INTERVAL).await;
@@ -86,15 +86,15 @@ pub(super) async fn run(comings: Arc<Comings>) {
 }
 
 /// Returns the accounts to look up now, and drops those that have used their attempts or whose data centre is retired.
-fn due(comings: &Comings) -> Vec<AccountId> {
-    let data_centers = comings.runtime.data_centers.as_deref();
+fn due(notifier: &PresenceNotifier) -> Vec<AccountId> {
+    let data_centers = notifier.runtime.data_centers.as_deref();
     let peers = data_centers.iter().flat_map(|all| {
         let peers = all.peers().into_iter();
         peers.map(|peer| (peer.number, all.is_reachable(peer.number)))
     });
     let is_reachable: HashMap<DataCenterNumber, bool> = peers.collect();
     let mut due = Vec::new();
-    comings.watched.accounts.lock().retain(|account, watch| {
+    notifier.watched.accounts.lock().retain(|account, watch| {
         match watch.cut_off.map_or(Some(&true), |peer| is_reachable.get(&peer)) {
             Some(true) if watch.attempts < ATTEMPTS_MAX => due.push(account.clone()),
             Some(false) => return true,
@@ -106,8 +106,8 @@ fn due(comings: &Comings) -> Vec<AccountId> {
     due
 }
 
-async fn withdraw(comings: &Comings, account: AccountId, mut sessions: Vec<SessionEntry>) {
-    let watched = &comings.watched.accounts;
+async fn withdraw(notifier: &PresenceNotifier, account: AccountId, mut sessions: Vec<SessionEntry>) {
+    let watched = &notifier.watched.accounts;
     let was_cut_off = watched
         .lock()
         .get(&account)
@@ -117,11 +117,11 @@ async fn withdraw(comings: &Comings, account: AccountId, mut sessions: Vec<Sessi
     let Some(class) = sessions.last().map(|entry| entry.class) else {
         return;
     };
-    let is_silent = !comings.runtime.config.sessions.offline_notices;
-    if is_silent || Box::pin(comings.service.send_notice(&account, Some(class), true)).await {
+    let is_silent = !notifier.runtime.config.sessions.offline_notices;
+    if is_silent || Box::pin(notifier.service.send_notice(&account, Some(class), true)).await {
         watched.lock().remove(&account);
         if was_cut_off {
-            comings.has_come_elsewhere(&account, None);
+            notifier.report_online_elsewhere(&account, None);
         }
     }
 }
