@@ -275,6 +275,7 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn verdict_matches_each_state_and_message_outcomes() {
     let mut world = World::start();
     // A new cluster is HEALTHY before all three nodes are Raft voters, and the expected verdicts assume three.
