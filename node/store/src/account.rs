@@ -153,20 +153,15 @@ impl Database {
     /// Creates an account. Of concurrent attempts, one succeeds.
     pub async fn create_account(&self, epoch: Epoch, account: &Account) -> Result<Created, StoreError> {
         let row = &self.account_row(account, None, 1)?;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.id.as_bytes(), epoch, Access::Write)
-                    .await?;
-                let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
-                if made == 1 {
-                    transaction.owe_account(&account.id, None).await?;
-                }
-                Ok((
-                    transaction,
-                    if made == 1 { Created::New } else { Created::Exists },
-                ))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(account.id.as_bytes(), epoch, Access::Write)
+                .await?;
+            let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
+            if made == 1 {
+                transaction.owe_account(&account.id, None).await?;
+            }
+            Ok(if made == 1 { Created::New } else { Created::Exists })
         })
         .await
     }
@@ -177,14 +172,12 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<Option<Account>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let found = transaction.account(account, "").await?;
-                Ok((transaction, found.map(|stored| stored.account)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let found = transaction.account(account, "").await?;
+            Ok(found.map(|stored| stored.account))
         })
         .await
     }
@@ -193,19 +186,16 @@ impl Database {
     pub async fn is_deleted(&self, epoch: Epoch, account: &AccountId) -> Result<bool, StoreError> {
         let key = self.keys().account(account);
         let slot = placement::slot(account.as_bytes()).0 as i32;
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let text =
-                    "SELECT 1 FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
-                let values = vec![slot.into(), key.to_vec().into()];
-                let rows = transaction
-                    .rows(summary("SELECT", ACCOUNT.name), text, values)
-                    .await?;
-                Ok((transaction, !rows.is_empty()))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let text = "SELECT 1 FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
+            let values = vec![slot.into(), key.to_vec().into()];
+            let rows = transaction
+                .rows(summary("SELECT", ACCOUNT.name), text, values)
+                .await?;
+            Ok(!rows.is_empty())
         })
         .await
     }
@@ -215,11 +205,8 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<AccountRow>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let found = transaction.accounts(accounts).await?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.accounts(accounts).await
         })
         .await
     }
@@ -230,11 +217,8 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SecurityStamp>>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let found = transaction.security_stamps(accounts).await?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.security_stamps(accounts).await
         })
         .await
     }
@@ -260,20 +244,18 @@ impl Database {
         kind: CredentialChange,
         change: &(dyn Fn(&mut Account) -> bool + Send + Sync),
     ) -> Result<Option<Account>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Write)
-                    .await?;
-                let Some(before) = transaction.account(account, transaction.row_lock()).await? else {
-                    return Ok((transaction, None));
-                };
-                let mut after = before.account.clone();
-                if change(&mut after) {
-                    transaction.write_change(&before, &after, kind).await?;
-                }
-                Ok((transaction, Some(after)))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Write)
+                .await?;
+            let Some(before) = transaction.account(account, transaction.row_lock()).await? else {
+                return Ok(None);
+            };
+            let mut after = before.account.clone();
+            if change(&mut after) {
+                transaction.write_change(&before, &after, kind).await?;
+            }
+            Ok(Some(after))
         })
         .await
     }

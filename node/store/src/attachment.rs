@@ -228,17 +228,14 @@ impl Database {
         id: MessageKey,
     ) -> Result<Option<Attachment>, StoreError> {
         let key = self.attachment_key(owner, id);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let text = format!("SELECT {COLUMNS} FROM tim_attachment WHERE {BY_KEY}");
-                let what = summary("SELECT", ATTACHMENT.name);
-                let rows = transaction.rows(what, &text, key.values()).await?;
-                let found = rows.first().map(|row| self.attachment_of(row)).transpose()?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Read)
+                .await?;
+            let text = format!("SELECT {COLUMNS} FROM tim_attachment WHERE {BY_KEY}");
+            let what = summary("SELECT", ATTACHMENT.name);
+            let rows = transaction.rows(what, &text, key.values()).await?;
+            rows.first().map(|row| self.attachment_of(row)).transpose()
         })
         .await
     }
@@ -253,24 +250,22 @@ impl Database {
         let key = self.attachment_key(&attachment.owner, attachment.id);
         let sealed = &self.encrypt_attachment(key, attachment)?;
         let version = attachment.next_version();
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let owner = attachment.owner.as_bytes();
-                transaction.admit_one(owner, epoch, Access::Write).await?;
-                let text = format!(
-                    "UPDATE tim_attachment SET size = ?, sealed = ?, version = ? WHERE {BY_KEY} AND version = ?"
-                );
-                let sealed = transaction.with_active_key(place(&[&key.account, &key.attachment]), sealed.clone());
-                let mut values = vec![attachment.charged_bytes().into(), sealed.into(), version.into()];
-                values.extend(key.values());
-                values.push(attachment.version.into());
-                let what = summary("UPDATE", ATTACHMENT.name);
-                let is_written = transaction.run(what, &text, values).await? == 1;
-                if is_written {
-                    transaction.note_change(&ATTACHMENT, &key.cells(), version);
-                }
-                Ok((transaction, is_written.then_some(version)))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let owner = attachment.owner.as_bytes();
+            transaction.admit_one(owner, epoch, Access::Write).await?;
+            let text = format!(
+                "UPDATE tim_attachment SET size = ?, sealed = ?, version = ? WHERE {BY_KEY} AND version = ?"
+            );
+            let sealed = transaction.with_active_key(place(&[&key.account, &key.attachment]), sealed.clone());
+            let mut values = vec![attachment.charged_bytes().into(), sealed.into(), version.into()];
+            values.extend(key.values());
+            values.push(attachment.version.into());
+            let what = summary("UPDATE", ATTACHMENT.name);
+            let is_written = transaction.run(what, &text, values).await? == 1;
+            if is_written {
+                transaction.note_change(&ATTACHMENT, &key.cells(), version);
+            }
+            Ok(is_written.then_some(version))
         })
         .await
     }
@@ -283,16 +278,14 @@ impl Database {
         id: MessageKey,
     ) -> Result<Removal, StoreError> {
         let key = self.attachment_key(owner, id);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(owner.as_bytes(), epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
-                let what = summary("DELETE", ATTACHMENT.name);
-                transaction.run(what, &text, key.values()).await?;
-                Ok((transaction, Removal::Done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(owner.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
+            let what = summary("DELETE", ATTACHMENT.name);
+            transaction.run(what, &text, key.values()).await?;
+            Ok(Removal::Done)
         })
         .await
     }

@@ -32,11 +32,8 @@ impl Database {
         if ranges.iter().all(|(.., count)| *count == 0) {
             return Ok(vec![Vec::new(); ranges.len()]);
         }
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let pages = transaction.first_entries(ranges).await?;
-                Ok((transaction, pages))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.first_entries(ranges).await
         })
         .await
     }

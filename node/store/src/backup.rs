@@ -86,15 +86,13 @@ impl Store {
                 continue;
             };
             let read = database
-                .transact(Access::Read, &move |transaction| {
-                    Box::pin(async move {
-                        let fences = transaction.all_fences().await?;
-                        let is_served = fences
-                            .iter()
-                            .any(|fence| fence.is_serving() && fence.covers(slot));
-                        let rows = transaction.rows_by_key(&ATTACHMENT, key).await?;
-                        Ok((transaction, is_served.then_some(rows)))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    let fences = transaction.all_fences().await?;
+                    let is_served = fences
+                        .iter()
+                        .any(|fence| fence.is_serving() && fence.covers(slot));
+                    let rows = transaction.rows_by_key(&ATTACHMENT, key).await?;
+                    Ok(is_served.then_some(rows))
                 })
                 .await;
             if let Ok(Some(rows)) = read {

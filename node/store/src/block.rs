@@ -49,18 +49,16 @@ pub struct BlockCursor {
 impl Database {
     /// Blocks an account until a time, replacing any earlier block. A time in the past lifts the block. Safe to repeat.
     pub async fn block_account(&self, epoch: Epoch, block: &Block, now_ms: i64) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(block.account.as_bytes(), epoch, Access::Write)
+                .await?;
+            if !transaction.replicate_block(block, now_ms).await? {
                 transaction
-                    .admit_one(block.account.as_bytes(), epoch, Access::Write)
+                    .write_block(&block.account, block.until_ms, now_ms)
                     .await?;
-                if !transaction.replicate_block(block, now_ms).await? {
-                    transaction
-                        .write_block(&block.account, block.until_ms, now_ms)
-                        .await?;
-                }
-                Ok((transaction, ()))
-            })
+            }
+            Ok(())
         })
         .await
     }
@@ -72,14 +70,12 @@ impl Database {
         account: &AccountId,
         now_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let until = transaction.stored_block(account).await?;
-                Ok((transaction, until.filter(|until| *until > now_ms)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let until = transaction.stored_block(account).await?;
+            Ok(until.filter(|until| *until > now_ms))
         })
         .await
     }
@@ -91,26 +87,24 @@ impl Database {
         now_ms: i64,
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", ACCOUNT_BLOCK.name), || {
-                        format!(
-                            "SELECT k.place, b.until_ms FROM {keys} {join} tim_account_block b \
-                             ON b.slot = k.slot AND b.account = k.account",
-                            keys = key_rows(engine, &BY_ACCOUNT),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction.admit_each::<bool, 1>(wanted, query).await?;
-                for row in &rows {
-                    let until_ms: i64 = row.try_get_by_index(1).map_err(|error| self.error(error))?;
-                    found[self.index_of(row)?] = Ok(until_ms > now_ms);
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| {
+                let engine = transaction.engine();
+                Query::over(keys, summary("SELECT", ACCOUNT_BLOCK.name), || {
+                    format!(
+                        "SELECT k.place, b.until_ms FROM {keys} {join} tim_account_block b \
+                         ON b.slot = k.slot AND b.account = k.account",
+                        keys = key_rows(engine, &BY_ACCOUNT),
+                        join = join(engine),
+                    )
+                })
+            };
+            let (rows, mut found) = transaction.admit_each::<bool, 1>(wanted, query).await?;
+            for row in &rows {
+                let until_ms: i64 = row.try_get_by_index(1).map_err(|error| self.error(error))?;
+                found[self.index_of(row)?] = Ok(until_ms > now_ms);
+            }
+            Ok(found)
         })
         .await
     }
@@ -120,13 +114,8 @@ impl Database {
         &self,
         query: BlockQuery,
     ) -> Result<(Vec<Block>, Option<BlockCursor>), StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let page = transaction.blocks(query).await?;
-                Ok((transaction, page))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.blocks(query).await)
+            .await
     }
 
     fn block_of(&self, row: &QueryResult) -> Result<(BlockCursor, Block), StoreError> {

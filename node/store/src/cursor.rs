@@ -77,11 +77,8 @@ impl Database {
         advances: &[CursorAdvance],
         rule: Rule,
     ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let advanced = transaction.advance_cursors(advances, rule).await?;
-                Ok((transaction, advanced))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.advance_cursors(advances, rule).await
         })
         .await
     }

@@ -96,26 +96,18 @@ impl Database {
         wanted: &Deletion,
         unknown_too: bool,
     ) -> Result<Option<Deletion>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let id = &wanted.account;
-                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                let begun = transaction.begin_deletion(wanted, unknown_too, None).await?;
-                Ok((transaction, begun))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let id = &wanted.account;
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            transaction.begin_deletion(wanted, unknown_too, None).await
         })
         .await
     }
 
     /// Returns up to [`MAX_LISTED_DELETIONS`] pending deletions of this database.
     pub async fn deletions(&self) -> Result<Vec<Deletion>, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let listed = transaction.deletions().await?;
-                Ok((transaction, listed))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.deletions().await)
+            .await
     }
 
     /// Resets the relations of a direct conversation, including blocks. Safe to repeat.
@@ -124,14 +116,11 @@ impl Database {
         epoch: Epoch,
         conversation: &ConversationId,
     ) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Write)
-                    .await?;
-                transaction.detach_from_chat(conversation).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            transaction.detach_from_chat(conversation).await
         })
         .await
     }

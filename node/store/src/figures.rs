@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use sea_orm::DbErr;
 
 use crate::dsn::Engine;
@@ -10,7 +9,7 @@ use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, STATE_CLOSING, STATE_OPEN};
 use crate::read::number;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::summary;
 
 /// The most conversations whose heads are summed. With more, the query would be slow, so the count stays unknown.
 pub const COUNTED_CONVERSATIONS_MAX: u64 = 500_000;
@@ -73,19 +72,17 @@ impl Database {
         text: &str,
         columns: usize,
     ) -> Result<Vec<u64>, StoreError> {
-        let work = |transaction: Transaction| -> BoxFuture<'_, Result<(Transaction, Vec<u64>), StoreError>> {
-            Box::pin(async move {
-                let what = summary("SELECT", table);
-                let rows = transaction.rows(what, text, Vec::new()).await?;
-                let read: Result<Vec<u64>, DbErr> = match rows.first() {
-                    Some(row) => (0..columns).map(|column| number(row, column)).collect(),
-                    None => Ok(Vec::new()),
-                };
-                let read = read.map_err(|error| transaction.database.error(error))?;
-                Ok((transaction, read))
-            })
-        };
-        tokio::time::timeout(timeout, self.transact(Access::Read, &work))
+        let read = self.transact(Access::Read, async |transaction| {
+            let rows = transaction
+                .rows(summary("SELECT", table), text, Vec::new())
+                .await?;
+            let read: Result<Vec<u64>, DbErr> = match rows.first() {
+                Some(row) => (0..columns).map(|column| number(row, column)).collect(),
+                None => Ok(Vec::new()),
+            };
+            read.map_err(|error| self.error(error))
+        });
+        tokio::time::timeout(timeout, read)
             .await
             .unwrap_or_else(|_| Err(self.driver_error(DriverError::timeout())))
     }

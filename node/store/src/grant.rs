@@ -153,14 +153,11 @@ impl Database {
         conversation: &ConversationId,
         keys: &[Row],
     ) -> Result<Vec<Row>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let rows = transaction.rows_by_key(&GRANT, keys).await?;
-                Ok((transaction, rows))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.rows_by_key(&GRANT, keys).await
         })
         .await
     }

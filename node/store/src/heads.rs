@@ -21,13 +21,8 @@ const COLUMNS: [Column; 4] = [
 impl Database {
     /// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal gives `false`.
     pub async fn ends_by(&self, known: &[(ConversationId, Epoch, Seq)]) -> Result<Vec<bool>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let ends = transaction.ends_by(known).await?;
-                Ok((transaction, ends))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.ends_by(known).await)
+            .await
     }
 }
 

@@ -65,14 +65,11 @@ impl Database {
         conversation: &ConversationId,
         mid: Mid,
     ) -> Result<Option<Entry>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let entry = transaction.entry_by_mid(conversation, mid).await?;
-                Ok((transaction, entry))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.entry_by_mid(conversation, mid).await
         })
         .await
     }
@@ -101,17 +98,15 @@ impl Database {
         visibility: &Visibility,
         after: Option<Mid>,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&query.conversation.0, query.epoch, Access::Read)
-                    .await?;
-                let page = match after {
-                    Some(after) => transaction.history_after(query, visibility, after).await?,
-                    None => transaction.history(query, visibility).await?,
-                };
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&query.conversation.0, query.epoch, Access::Read)
+                .await?;
+            let page = match after {
+                Some(after) => transaction.history_after(query, visibility, after).await?,
+                None => transaction.history(query, visibility).await?,
+            };
+            Ok(page)
         })
         .await
     }

@@ -114,27 +114,24 @@ impl Database {
         addresses: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Host>>>, StoreError> {
         let wanted = &self.wanted_accounts(addresses);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", HOST.name), || {
-                        format!(
-                            "SELECT k.place, h.sealed FROM {keys} {join} tim_host h \
-                             ON h.slot = k.slot AND h.account = k.account",
-                            keys = key_rows(engine, &BY_ACCOUNT),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction.admit_each::<Option<Host>, 1>(wanted, query).await?;
-                for row in rows {
-                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                    found[index] =
-                        Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| {
+                let engine = transaction.engine();
+                Query::over(keys, summary("SELECT", HOST.name), || {
+                    format!(
+                        "SELECT k.place, h.sealed FROM {keys} {join} tim_host h \
+                         ON h.slot = k.slot AND h.account = k.account",
+                        keys = key_rows(engine, &BY_ACCOUNT),
+                        join = join(engine),
+                    )
+                })
+            };
+            let (rows, mut found) = transaction.admit_each::<Option<Host>, 1>(wanted, query).await?;
+            for row in rows {
+                let index = read::place(&row, 0).map_err(|error| self.error(error))?;
+                found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
+            }
+            Ok(found)
         })
         .await
     }
@@ -163,47 +160,43 @@ impl Database {
         change: QueuingChange<'_>,
     ) -> Result<HostChange, StoreError> {
         let id = &address.account();
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                let (contents, version) = transaction.host_row(id, transaction.row_lock()).await?.unzip();
-                let before = contents.map_or(Ok(None), |contents| self.host_of(contents))?;
-                let mut after = before.clone();
-                let mut work = change(&mut after);
-                let mut after = after.filter(|host| host.record.address == *address);
-                if let Some(before) = &before {
-                    let after = after.get_or_insert_with(|| before.clone());
-                    if !after.record.supersedes(Some(&before.record)) {
-                        after.record.clone_from(&before.record);
-                    }
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            let (contents, version) = transaction.host_row(id, transaction.row_lock()).await?.unzip();
+            let before = contents.map_or(Ok(None), |contents| self.host_of(contents))?;
+            let mut after = before.clone();
+            let mut work = change(&mut after);
+            let mut after = after.filter(|host| host.record.address == *address);
+            if let Some(before) = &before {
+                let after = after.get_or_insert_with(|| before.clone());
+                if !after.record.supersedes(Some(&before.record)) {
+                    after.record.clone_from(&before.record);
                 }
-                if let Some(host) = after.as_ref().filter(|_| after != before) {
-                    let contents = Contents::Address(host.record.to_stored(), host.hosting.clone());
-                    transaction.write_host_row(id, &contents, version).await?;
-                }
-                let changed = HostChange { before, after };
-                work.extend(changed.announcement());
-                let tasks: Vec<Task> = work.into_iter().map(|work| work.of(*address)).collect();
-                transaction.queue_tasks(&tasks).await?;
-                Ok((transaction, changed))
-            })
+            }
+            if let Some(host) = after.as_ref().filter(|_| after != before) {
+                let contents = Contents::Address(host.record.to_stored(), host.hosting.clone());
+                transaction.write_host_row(id, &contents, version).await?;
+            }
+            let changed = HostChange { before, after };
+            work.extend(changed.announcement());
+            let tasks: Vec<Task> = work.into_iter().map(|work| work.of(*address)).collect();
+            transaction.queue_tasks(&tasks).await?;
+            Ok(changed)
         })
         .await
     }
 
     /// Returns a local account's claim.
     pub async fn claim(&self, epoch: Epoch, owner: &AccountId) -> Result<Option<Claim>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let claim = match transaction.host_row(owner, "").await? {
-                    Some((Contents::Owner(claim), _)) => claim,
-                    _ => None,
-                };
-                Ok((transaction, claim))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Read)
+                .await?;
+            let claim = match transaction.host_row(owner, "").await? {
+                Some((Contents::Owner(claim), _)) => claim,
+                _ => None,
+            };
+            Ok(claim)
         })
         .await
     }
@@ -216,24 +209,22 @@ impl Database {
         expected: Option<Claim>,
         claim: Option<Claim>,
     ) -> Result<Option<Claim>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Write)
-                    .await?;
-                let (current, version) = match transaction.host_row(owner, transaction.row_lock()).await? {
-                    Some((Contents::Owner(current), version)) => (current, Some(version)),
-                    Some((Contents::Address(..), _)) => return Ok((transaction, None)),
-                    None => (None, None),
-                };
-                if current != expected || current == claim {
-                    return Ok((transaction, current));
-                }
-                transaction
-                    .write_host_row(owner, &Contents::Owner(claim), version)
-                    .await?;
-                Ok((transaction, claim))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Write)
+                .await?;
+            let (current, version) = match transaction.host_row(owner, transaction.row_lock()).await? {
+                Some((Contents::Owner(current), version)) => (current, Some(version)),
+                Some((Contents::Address(..), _)) => return Ok(None),
+                None => (None, None),
+            };
+            if current != expected || current == claim {
+                return Ok(current);
+            }
+            transaction
+                .write_host_row(owner, &Contents::Owner(claim), version)
+                .await?;
+            Ok(claim)
         })
         .await
     }
@@ -241,41 +232,37 @@ impl Database {
     /// Returns the next [`HOSTED_PAGE`] addresses that this cluster hosts, in any state.
     pub async fn hosted_addresses(&self, after: Option<&Address>) -> Result<Vec<Host>, StoreError> {
         let after = after.map(|address| self.keys().account(&address.account()));
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values: Vec<Value> = vec![after.map_or_else(Vec::new, |key| key.to_vec()).into()];
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!(
-                    "SELECT account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \
-                     ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
-                );
-                let mut hosts = Vec::new();
-                for row in transaction
-                    .rows(summary("SELECT", HOST.name), &text, values)
-                    .await?
-                {
-                    let key = read::key(&row, 0).map_err(|error| self.error(error))?;
-                    hosts.extend(self.host_of(self.host_contents(&key, &row, 1)?)?);
-                }
-                Ok((transaction, hosts))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values: Vec<Value> = vec![after.map_or_else(Vec::new, |key| key.to_vec()).into()];
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \
+                 ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
+            );
+            let mut hosts = Vec::new();
+            for row in transaction
+                .rows(summary("SELECT", HOST.name), &text, values)
+                .await?
+            {
+                let key = read::key(&row, 0).map_err(|error| self.error(error))?;
+                hosts.extend(self.host_of(self.host_contents(&key, &row, 1)?)?);
+            }
+            Ok(hosts)
         })
         .await
     }
 
     /// Returns how many addresses this cluster hosts in this database.
     pub async fn count_hosted(&self) -> Result<u64, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values = Vec::new();
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!("SELECT COUNT(*) FROM tim_host WHERE hosted = 1{served}");
-                let rows = transaction
-                    .rows(summary("SELECT", HOST.name), &text, values)
-                    .await?;
-                let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-                Ok((transaction, count.map_err(|error| self.error(error))?))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values = Vec::new();
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!("SELECT COUNT(*) FROM tim_host WHERE hosted = 1{served}");
+            let rows = transaction
+                .rows(summary("SELECT", HOST.name), &text, values)
+                .await?;
+            let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
+            count.map_err(|error| self.error(error))
         })
         .await
     }

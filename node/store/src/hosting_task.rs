@@ -69,14 +69,11 @@ pub enum Next {
 impl Database {
     /// Queues a task, due at once. Safe to repeat.
     pub async fn queue_hosting_task(&self, epoch: Epoch, task: &Task) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_slot(task.subject().slot(), epoch, Access::Write)
-                    .await?;
-                transaction.queue_tasks(std::slice::from_ref(task)).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_slot(task.subject().slot(), epoch, Access::Write)
+                .await?;
+            transaction.queue_tasks(std::slice::from_ref(task)).await
         })
         .await
     }
@@ -89,29 +86,23 @@ impl Database {
         queued: &Queued,
         next: &Next,
     ) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_slot(queued.slot(), epoch, Access::Write)
-                    .await?;
-                transaction.settle_task(queued, next).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_slot(queued.slot(), epoch, Access::Write)
+                .await?;
+            transaction.settle_task(queued, next).await
         })
         .await
     }
 
     /// Returns the tasks that are due first, including those that are not due yet.
     pub async fn next_hosting_tasks(&self, limit: usize) -> Result<Vec<Queued>, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values = Vec::new();
-                let served = transaction.and_served(&mut values).await?;
-                transaction.order_by_index().await?;
-                let condition = format!("due_ms >= 0{served} ORDER BY due_ms, task LIMIT {limit}");
-                let found = transaction.tasks_where(&condition, values).await?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values = Vec::new();
+            let served = transaction.and_served(&mut values).await?;
+            transaction.order_by_index().await?;
+            let condition = format!("due_ms >= 0{served} ORDER BY due_ms, task LIMIT {limit}");
+            transaction.tasks_where(&condition, values).await
         })
         .await
     }
@@ -129,18 +120,16 @@ impl Database {
             "slot = ? AND subject = ? AND kind IN ({}) LIMIT {limit}",
             kinds.join(", ")
         );
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let slot = subject.slot();
-                transaction.admit_slot(slot, epoch, Access::Read).await?;
-                let values = vec![
-                    (slot.0 as i32).into(),
-                    self.task_subject_key(subject).to_vec().into(),
-                ];
-                let found = transaction.tasks_where(condition, values).await?;
-                let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
-                Ok((transaction, tasks))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let slot = subject.slot();
+            transaction.admit_slot(slot, epoch, Access::Read).await?;
+            let values = vec![
+                (slot.0 as i32).into(),
+                self.task_subject_key(subject).to_vec().into(),
+            ];
+            let found = transaction.tasks_where(condition, values).await?;
+            let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
+            Ok(tasks)
         })
         .await
     }
@@ -151,15 +140,13 @@ impl Database {
             return Ok(Vec::new());
         };
         let keys: &Vec<Row> = &like.iter().map(|task| self.task_key(task)).collect();
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_slot(first.subject().slot(), epoch, Access::Read)
-                    .await?;
-                let rows = transaction.rows_by_key(&HOSTING_TASK, keys).await?;
-                let tasks = rows.into_iter().filter_map(|row| self.queued(row).task).collect();
-                Ok((transaction, tasks))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_slot(first.subject().slot(), epoch, Access::Read)
+                .await?;
+            let rows = transaction.rows_by_key(&HOSTING_TASK, keys).await?;
+            let tasks = rows.into_iter().filter_map(|row| self.queued(row).task).collect();
+            Ok(tasks)
         })
         .await
     }

@@ -52,11 +52,8 @@ impl Database {
         account: &AccountId,
         conversations: &[(InboxKey, Epoch)],
     ) -> Result<Vec<Admitted<Option<Summary>>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let summaries = transaction.inbox_summaries(account, conversations).await?;
-                Ok((transaction, summaries))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.inbox_summaries(account, conversations).await
         })
         .await
     }

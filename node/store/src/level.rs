@@ -43,17 +43,15 @@ impl Database {
         wanted: StoredLevel,
     ) -> Result<bool, StoreError> {
         if wanted.active >= expected.active {
-            self.transact(Access::Write, &move |transaction| {
-                Box::pin(async move {
-                    let text = "UPDATE tim_binding SET schema_minimum = schema_minimum + ? \
-                        WHERE id = 1 AND schema_minimum >= ? AND schema_minimum < ?";
-                    let (from, to) = (encode(expected), encode(wanted));
-                    let values = vec![(to - from).into(), from.into(), (from + FIELD).into()];
-                    transaction
-                        .run(summary("UPDATE", "tim_binding"), text, values)
-                        .await?;
-                    Ok((transaction, ()))
-                })
+            self.transact(Access::Write, async |transaction| {
+                let text = "UPDATE tim_binding SET schema_minimum = schema_minimum + ? \
+                    WHERE id = 1 AND schema_minimum >= ? AND schema_minimum < ?";
+                let (from, to) = (encode(expected), encode(wanted));
+                let values = vec![(to - from).into(), from.into(), (from + FIELD).into()];
+                transaction
+                    .run(summary("UPDATE", "tim_binding"), text, values)
+                    .await?;
+                Ok(())
             })
             .await?;
         }
@@ -64,11 +62,9 @@ impl Database {
 
     /// Reads the recorded levels and adopts them.
     pub async fn refresh_level(&self) -> Result<(), StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                transaction.check_binding().await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.check_binding().await?;
+            Ok(())
         })
         .await
     }

@@ -27,40 +27,34 @@ type Wanted = ((ConversationId, Seq), Epoch);
 impl Database {
     /// Returns whether a conversation is a room that has been cancelled.
     pub async fn is_cancelled_room(&self, epoch: Epoch, id: &ConversationId) -> Result<bool, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(&id.0, epoch, Access::Read).await?;
-                let cancelled = transaction.cancelled_rooms(&[*id]).await?;
-                Ok((transaction, !cancelled.is_empty()))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_one(&id.0, epoch, Access::Read).await?;
+            let cancelled = transaction.cancelled_rooms(&[*id]).await?;
+            Ok(!cancelled.is_empty())
         })
         .await
     }
 
     /// Returns whether each entry is live, without reading its content.
     pub async fn are_live(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let rows = transaction.live_rows(wanted, "m.seq").await?.into_iter();
-                let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let rows = transaction.live_rows(wanted, "m.seq").await?.into_iter();
+            let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
+            Ok(found)
         })
         .await
     }
 
     /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others.
     pub async fn live_entries(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let rows = transaction.live_rows(wanted, ENTRY_COLUMNS).await?;
-                let mut found = Vec::with_capacity(rows.len());
-                for (row, ((id, _), _)) in rows.into_iter().zip(wanted) {
-                    let key = self.keys().conversation(id);
-                    found.push(row.map(|row| self.entry(&key, &row?, 2).ok()));
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let rows = transaction.live_rows(wanted, ENTRY_COLUMNS).await?;
+            let mut found = Vec::with_capacity(rows.len());
+            for (row, ((id, _), _)) in rows.into_iter().zip(wanted) {
+                let key = self.keys().conversation(id);
+                found.push(row.map(|row| self.entry(&key, &row?, 2).ok()));
+            }
+            Ok(found)
         })
         .await
     }

@@ -105,26 +105,21 @@ impl Database {
         &self,
         conversations: &[(ConversationId, Epoch)],
     ) -> Result<Vec<Admitted<ConversationState>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let states = transaction.states(conversations).await?;
-                if let Some(cache) = self.state_cache() {
-                    let found = conversations.iter().zip(&states);
-                    cache.extend(found.filter_map(|((id, _), state)| Some((*id, state.clone().ok()?))));
-                }
-                Ok((transaction, states))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let states = transaction.states(conversations).await?;
+            if let Some(cache) = self.state_cache() {
+                let found = conversations.iter().zip(&states);
+                cache.extend(found.filter_map(|((id, _), state)| Some((*id, state.clone().ok()?))));
+            }
+            Ok(states)
         })
         .await
     }
 
     /// Returns entries in order, for delivery.
     pub async fn entries_after(&self, query: EntriesAfter) -> Result<Vec<Entry>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let entries = transaction.entries_after(query).await?;
-                Ok((transaction, entries))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.entries_after(query).await
         })
         .await
     }
@@ -147,11 +142,8 @@ impl Database {
         queries: &[PositionQuery],
         with_cleared: bool,
     ) -> Result<Vec<Admitted<Position>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let positions = transaction.positions(queries, with_cleared).await?;
-                Ok((transaction, positions))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.positions(queries, with_cleared).await
         })
         .await
     }

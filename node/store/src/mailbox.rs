@@ -67,15 +67,12 @@ impl Database {
     pub async fn scan_mailboxes(&self, after: Option<&MailboxCursor>) -> Result<MailboxScan, StoreError> {
         let behind = &Behind(after.map(|cursor| cursor.0.clone()));
         let piece = self
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let all = SlotRange {
-                        from: Slot(0),
-                        until: Slot(SLOT_COUNT),
-                    };
-                    let piece = transaction.read_piece(&MAILBOX, all, behind).await?;
-                    Ok((transaction, piece))
-                })
+            .transact(Access::Read, async |transaction| {
+                let all = SlotRange {
+                    from: Slot(0),
+                    until: Slot(SLOT_COUNT),
+                };
+                transaction.read_piece(&MAILBOX, all, behind).await
             })
             .await?;
         let last = piece.rows.last().filter(|_| !piece.last);

@@ -50,19 +50,16 @@ impl Database {
     ) -> Result<Vec<Admitted<Option<MemberState>>>, StoreError> {
         let wanted = ids.iter().map(|(id, epoch)| self.wanted_state(id, *epoch));
         let wanted = &wanted.collect::<Vec<_>>();
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query =
-                    |transaction: &Transaction, keys| transaction.member_state_query(keys, Access::Read);
-                let (rows, mut found) = transaction
-                    .admit_each::<Option<MemberState>, 2>(wanted, query)
-                    .await?;
-                for row in &rows {
-                    let index = self.index_of(row)?;
-                    found[index] = Ok(Some(self.member_state_at(&wanted[index].keys, row, 1)?.1));
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| transaction.member_state_query(keys, Access::Read);
+            let (rows, mut found) = transaction
+                .admit_each::<Option<MemberState>, 2>(wanted, query)
+                .await?;
+            for row in &rows {
+                let index = self.index_of(row)?;
+                found[index] = Ok(Some(self.member_state_at(&wanted[index].keys, row, 1)?.1));
+            }
+            Ok(found)
         })
         .await
     }

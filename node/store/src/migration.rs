@@ -98,41 +98,31 @@ impl Database {
             .ranges_of(self.name())
             .map(|range| Fence::first(range, map.end_of(range.from)))
             .collect();
-        let first = &first;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.lock_migrations().await?;
-                if transaction.all_fences().await?.is_empty() {
-                    for fence in first {
-                        transaction.write_fence(fence).await?;
-                    }
+        self.transact(Access::Write, async |transaction| {
+            transaction.lock_migrations().await?;
+            if transaction.all_fences().await?.is_empty() {
+                for fence in &first {
+                    transaction.write_fence(fence).await?;
                 }
-                Ok((transaction, ()))
-            })
+            }
+            Ok(())
         })
         .await
     }
 
     /// Returns all fences. The partition map can be rebuilt from them.
     pub async fn fences(&self) -> Result<Vec<Fence>, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let fences = transaction.all_fences().await?;
-                Ok((transaction, fences))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.all_fences().await)
+            .await
     }
 
     /// Checks that the database responds.
     pub async fn ping(&self) -> Result<(), StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                transaction
-                    .rows(summary("SELECT", ""), "SELECT 1", Vec::new())
-                    .await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .rows(summary("SELECT", ""), "SELECT 1", Vec::new())
+                .await?;
+            Ok(())
         })
         .await
     }

@@ -336,35 +336,30 @@ impl Database {
         after: Option<(i64, [u8; 16])>,
         limit: u32,
     ) -> Result<Vec<Event>, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let events = transaction.events_of(to.code(), after, limit).await?;
-                Ok((transaction, events))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.events_of(to.code(), after, limit).await
         })
         .await
     }
 
     /// Counts the events that are queued for a recipient, stopping at `at_most + 1`.
     pub async fn count_waiting_events(&self, to: Recipient, at_most: u32) -> Result<u64, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values = vec![to.code().into()];
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!(
-                    "SELECT COUNT(*) FROM (SELECT made_ns FROM tim_outbox WHERE target = ? AND sent = 0{served} \
-                     ORDER BY made_ns, event LIMIT {}) AS waiting",
-                    u64::from(at_most) + 1
-                );
-                let rows = transaction
-                    .rows(summary("SELECT", OUTBOX.name), &text, values)
-                    .await?;
-                let count = rows.first().map(|row| row.try_get_by_index::<i64>(0));
-                let count = count
-                    .transpose()
-                    .map_err(|error| transaction.database.error(error))?;
-                Ok((transaction, count.map_or(0, |count| count.max(0) as u64)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values = vec![to.code().into()];
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT COUNT(*) FROM (SELECT made_ns FROM tim_outbox WHERE target = ? AND sent = 0{served} \
+                 ORDER BY made_ns, event LIMIT {}) AS waiting",
+                u64::from(at_most) + 1
+            );
+            let rows = transaction
+                .rows(summary("SELECT", OUTBOX.name), &text, values)
+                .await?;
+            let count = rows.first().map(|row| row.try_get_by_index::<i64>(0));
+            let count = count
+                .transpose()
+                .map_err(|error| transaction.database.error(error))?;
+            Ok(count.map_or(0, |count| count.max(0) as u64))
         })
         .await
     }
@@ -372,15 +367,12 @@ impl Database {
     /// Removes events that were delivered or abandoned. Those whose range has moved since they were read stay, and are
     /// delivered again from its new database.
     pub async fn remove_events(&self, events: &[Event]) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let mut slots: Vec<Slot> = events.iter().map(|event| event.slot).collect();
-                slots.sort_unstable();
-                slots.dedup();
-                transaction.take(&slots).await?;
-                transaction.remove_events(events).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let mut slots: Vec<Slot> = events.iter().map(|event| event.slot).collect();
+            slots.sort_unstable();
+            slots.dedup();
+            transaction.take(&slots).await?;
+            transaction.remove_events(events).await
         })
         .await
     }

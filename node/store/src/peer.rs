@@ -82,23 +82,21 @@ impl Database {
         cluster: &ClusterId,
         change: &(dyn Fn(&mut Peer) + Send + Sync),
     ) -> Result<Peer, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let (id, lock) = (&cluster.0, transaction.row_lock());
-                transaction.admit_one(id, epoch, Access::Write).await?;
-                let (contents, version) = transaction.peer_row(id, lock, decode_peer).await?;
-                let before = self.peer_of(cluster, contents)?;
-                let mut after = before.clone();
-                change(&mut after);
-                if after != before {
-                    let first = (after.record.as_ref().map(Signed::to_stored), after.is_known);
-                    match after.key.as_ref().map(|key| key.record().to_stored()) {
-                        None => transaction.write_peer_row(id, &first, version).await?,
-                        key => transaction.write_peer_row(id, &(first, key), version).await?,
-                    }
+        self.transact(Access::Write, async |transaction| {
+            let (id, lock) = (&cluster.0, transaction.row_lock());
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            let (contents, version) = transaction.peer_row(id, lock, decode_peer).await?;
+            let before = self.peer_of(cluster, contents)?;
+            let mut after = before.clone();
+            change(&mut after);
+            if after != before {
+                let first = (after.record.as_ref().map(Signed::to_stored), after.is_known);
+                match after.key.as_ref().map(|key| key.record().to_stored()) {
+                    None => transaction.write_peer_row(id, &first, version).await?,
+                    key => transaction.write_peer_row(id, &(first, key), version).await?,
                 }
-                Ok((transaction, after))
-            })
+            }
+            Ok(after)
         })
         .await
     }
@@ -111,18 +109,16 @@ impl Database {
 
     /// Replaces the addresses of the directory's peers. Safe to repeat.
     pub async fn put_directory_peers(&self, epoch: Epoch, peers: &[String]) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let id = DIRECTORY_PEERS_ID;
-                transaction.admit_one(id, epoch, Access::Write).await?;
-                let (before, version) = transaction
-                    .peer_row(id, transaction.row_lock(), decode_directory_peers)
-                    .await?;
-                if before != peers {
-                    transaction.write_peer_row(id, &peers, version).await?;
-                }
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let id = DIRECTORY_PEERS_ID;
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            let (before, version) = transaction
+                .peer_row(id, transaction.row_lock(), decode_directory_peers)
+                .await?;
+            if before != peers {
+                transaction.write_peer_row(id, &peers, version).await?;
+            }
+            Ok(())
         })
         .await
     }
@@ -131,12 +127,10 @@ impl Database {
     where
         T: Default + Send + 'static,
     {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id, epoch, Access::Read).await?;
-                let (contents, _) = transaction.peer_row(id, "", decode).await?;
-                Ok((transaction, contents))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_one(id, epoch, Access::Read).await?;
+            let (contents, _) = transaction.peer_row(id, "", decode).await?;
+            Ok(contents)
         })
         .await
     }

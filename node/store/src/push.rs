@@ -54,17 +54,15 @@ impl Database {
         device: &DeviceId,
         registration: &Registration,
     ) -> Result<bool, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let account = device.account.as_bytes();
-                transaction.admit_one(account, epoch, Access::Write).await?;
-                let is_live = transaction.lock_live_device(device).await?;
-                if is_live {
-                    let update = |_, stored| Some(registration.replacing(stored));
-                    transaction.update_push(&[device], &update).await?;
-                }
-                Ok((transaction, is_live))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let account = device.account.as_bytes();
+            transaction.admit_one(account, epoch, Access::Write).await?;
+            let is_live = transaction.lock_live_device(device).await?;
+            if is_live {
+                let update = |_, stored| Some(registration.replacing(stored));
+                transaction.update_push(&[device], &update).await?;
+            }
+            Ok(is_live)
         })
         .await
     }
@@ -79,21 +77,18 @@ impl Database {
             .iter()
             .map(|((device, _), epoch)| (placement::slot(device.account.as_bytes()), *epoch));
         let uses = &uses.collect::<Vec<_>>();
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let admitted = transaction.admit(uses, Access::Write).await?;
-                let (mut devices, mut applied) = (Vec::new(), Vec::new());
-                for (((device, change), _), admitted) in changes.iter().zip(&admitted) {
-                    if admitted.is_ok() {
-                        devices.push(device);
-                        applied.push(change);
-                    }
+        self.transact(Access::Write, async |transaction| {
+            let admitted = transaction.admit(uses, Access::Write).await?;
+            let (mut devices, mut applied) = (Vec::new(), Vec::new());
+            for (((device, change), _), admitted) in changes.iter().zip(&admitted) {
+                if admitted.is_ok() {
+                    devices.push(device);
+                    applied.push(change);
                 }
-                let update =
-                    |index: usize, stored: Option<Registration>| applied[index].apply(stored?, now_ms);
-                transaction.update_push(&devices, &update).await?;
-                Ok((transaction, admitted))
-            })
+            }
+            let update = |index: usize, stored: Option<Registration>| applied[index].apply(stored?, now_ms);
+            transaction.update_push(&devices, &update).await?;
+            Ok(admitted)
         })
         .await
     }
@@ -105,28 +100,26 @@ impl Database {
         now_ms: i64,
     ) -> Result<Vec<Admitted<Vec<(DeviceId, Registration)>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", PUSH.name), || {
-                        format!(
-                            "SELECT k.place, p.account, p.device, p.sealed FROM {keys} {join} tim_push p \
-                             ON p.slot = k.slot AND p.account = k.account",
-                            keys = key_rows(engine, &BY_ACCOUNT),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction.admit_each::<Vec<_>, 1>(wanted, query).await?;
-                for row in &rows {
-                    if let Ok(of_account) = &mut found[self.index_of(row)?] {
-                        let stored = self.push_at(row, 1);
-                        of_account.extend(stored.filter(|(_, stored)| stored.expires_ms() > now_ms));
-                    }
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| {
+                let engine = transaction.engine();
+                Query::over(keys, summary("SELECT", PUSH.name), || {
+                    format!(
+                        "SELECT k.place, p.account, p.device, p.sealed FROM {keys} {join} tim_push p \
+                         ON p.slot = k.slot AND p.account = k.account",
+                        keys = key_rows(engine, &BY_ACCOUNT),
+                        join = join(engine),
+                    )
+                })
+            };
+            let (rows, mut found) = transaction.admit_each::<Vec<_>, 1>(wanted, query).await?;
+            for row in &rows {
+                if let Ok(of_account) = &mut found[self.index_of(row)?] {
+                    let stored = self.push_at(row, 1);
+                    of_account.extend(stored.filter(|(_, stored)| stored.expires_ms() > now_ms));
                 }
-                Ok((transaction, found))
-            })
+            }
+            Ok(found)
         })
         .await
     }
@@ -138,21 +131,19 @@ impl Database {
         now_ms: i64,
         limit: usize,
     ) -> Result<Vec<(DeviceId, Registration)>, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values: Vec<Value> = vec![queue(provider).into(), now_ms.into()];
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!(
-                    "SELECT account, device, sealed FROM tim_push WHERE queue = ? AND due_ms <= ?{served} \
-                     ORDER BY due_ms, device LIMIT {limit}"
-                );
-                transaction.order_by_index().await?;
-                let rows = transaction
-                    .rows(summary("SELECT", PUSH.name), &text, values)
-                    .await?;
-                let due: Vec<_> = rows.iter().filter_map(|row| self.push_at(row, 0)).collect();
-                Ok((transaction, due))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values: Vec<Value> = vec![queue(provider).into(), now_ms.into()];
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT account, device, sealed FROM tim_push WHERE queue = ? AND due_ms <= ?{served} \
+                 ORDER BY due_ms, device LIMIT {limit}"
+            );
+            transaction.order_by_index().await?;
+            let rows = transaction
+                .rows(summary("SELECT", PUSH.name), &text, values)
+                .await?;
+            let due: Vec<_> = rows.iter().filter_map(|row| self.push_at(row, 0)).collect();
+            Ok(due)
         })
         .await
     }

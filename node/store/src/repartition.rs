@@ -276,16 +276,14 @@ impl Move<'_> {
             return Ok(Some(fence));
         }
         database
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = transaction.raise_at(self.plan.from).await?;
-                    if let Some(mut fence) = fence.clone() {
-                        self.check_term(database.name(), &fence)?;
-                        fence.term = self.term;
-                        transaction.write_fence(&fence).await?;
-                    }
-                    Ok((transaction, fence))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = transaction.raise_at(self.plan.from).await?;
+                if let Some(mut fence) = fence.clone() {
+                    self.check_term(database.name(), &fence)?;
+                    fence.term = self.term;
+                    transaction.write_fence(&fence).await?;
+                }
+                Ok(fence)
             })
             .await
     }

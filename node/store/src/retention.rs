@@ -124,11 +124,8 @@ impl Database {
         now_ns: i64,
     ) -> Result<Walked, StoreError> {
         let (candidates, expired, next) = self
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let found = transaction.candidates(retention, behind, now_ns).await?;
-                    Ok((transaction, found))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.candidates(retention, behind, now_ns).await
             })
             .await?;
         let mut walked = Walked {
@@ -162,11 +159,8 @@ impl Database {
         let mut total = 0;
         loop {
             let removed = self
-                .transact(Access::Write, &move |mut transaction| {
-                    Box::pin(async move {
-                        let removed = transaction.trim(candidate, hosted, now_ns).await?;
-                        Ok((transaction, removed))
-                    })
+                .transact(Access::Write, async |transaction| {
+                    transaction.trim(candidate, hosted, now_ns).await
                 })
                 .await?;
             total += removed;
@@ -182,14 +176,11 @@ impl Database {
         epoch: Epoch,
         conversation: &ConversationId,
     ) -> Result<Seq, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let up_to = transaction.trimmed_up_to(conversation).await?;
-                Ok((transaction, up_to))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.trimmed_up_to(conversation).await
         })
         .await
     }

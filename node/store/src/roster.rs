@@ -115,42 +115,40 @@ impl Database {
         rows: &[Row],
         classes: &[ClassEntry],
     ) -> Result<Vec<Admitted<Listing>>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let admitted = transaction.admit(uses, Access::Write).await?;
-                let deleted = transaction.deleted_among(rows, &admitted).await?;
-                let answers: Vec<Admitted<Listing>> = admitted
-                    .into_iter()
-                    .enumerate()
-                    .map(|(place, admitted)| {
-                        admitted.map(|()| match deleted.contains(&place) {
-                            true => Listing::Deleted,
-                            false => Listing::Listed,
-                        })
+        self.transact(Access::Write, async |transaction| {
+            let admitted = transaction.admit(uses, Access::Write).await?;
+            let deleted = transaction.deleted_among(rows, &admitted).await?;
+            let answers: Vec<Admitted<Listing>> = admitted
+                .into_iter()
+                .enumerate()
+                .map(|(place, admitted)| {
+                    admitted.map(|()| match deleted.contains(&place) {
+                        true => Listing::Deleted,
+                        false => Listing::Listed,
                     })
-                    .collect();
-                let mut admitted_rows: Vec<Row> = rows
-                    .iter()
-                    .zip(&answers)
-                    .filter(|(_, answer)| **answer == Ok(Listing::Listed))
-                    .map(|(row, _)| row.clone())
-                    .collect();
-                admitted_rows.sort_by_key(|row| (row[0].as_number(), ACCOUNT_CONVERSATION.row_key(row)));
-                admitted_rows.dedup_by(|one, other| one[..3] == other[..3]);
-                transaction
-                    .insert_absent(&ACCOUNT_CONVERSATION, admitted_rows)
-                    .await?;
-                let listed = classes
-                    .iter()
-                    .zip(&answers)
-                    .filter(|(_, answer)| **answer == Ok(Listing::Listed));
-                let owners: BTreeSet<&AccountId> = listed.map(|(entry, _)| &entry.account).collect();
-                let owed: Vec<Subject> = owners.into_iter().map(|id| self.account_subject(id)).collect();
-                if !owed.is_empty() {
-                    transaction.owe(&owed, None).await?;
-                }
-                Ok((transaction, answers))
-            })
+                })
+                .collect();
+            let mut admitted_rows: Vec<Row> = rows
+                .iter()
+                .zip(&answers)
+                .filter(|(_, answer)| **answer == Ok(Listing::Listed))
+                .map(|(row, _)| row.clone())
+                .collect();
+            admitted_rows.sort_by_key(|row| (row[0].as_number(), ACCOUNT_CONVERSATION.row_key(row)));
+            admitted_rows.dedup_by(|one, other| one[..3] == other[..3]);
+            transaction
+                .insert_absent(&ACCOUNT_CONVERSATION, admitted_rows)
+                .await?;
+            let listed = classes
+                .iter()
+                .zip(&answers)
+                .filter(|(_, answer)| **answer == Ok(Listing::Listed));
+            let owners: BTreeSet<&AccountId> = listed.map(|(entry, _)| &entry.account).collect();
+            let owed: Vec<Subject> = owners.into_iter().map(|id| self.account_subject(id)).collect();
+            if !owed.is_empty() {
+                transaction.owe(&owed, None).await?;
+            }
+            Ok(answers)
         })
         .await
     }
@@ -179,11 +177,8 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
         rows_max: Option<usize>,
     ) -> Result<Option<Vec<Admitted<AccountList>>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let lists = transaction.lists_of(accounts, rows_max).await?;
-                Ok((transaction, lists))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.lists_of(accounts, rows_max).await
         })
         .await
     }

@@ -90,11 +90,8 @@ impl Database {
     }
 
     pub(crate) async fn refresh_key_state(&self) -> Result<KeyState, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let state = transaction.check_key_state().await?;
-                Ok((transaction, state))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.check_key_state().await
         })
         .await
     }
@@ -110,29 +107,24 @@ impl Database {
             "INSERT INTO tim_storage_key (id, required, active, completed, table_code, last_slot, last_key) \
              VALUES (1, 0, 1, 1, 0, 0, ?) {conflict}"
         );
-        self.transact(Access::Write, &move |transaction| {
-            Box::pin(async move {
-                let values = vec![Vec::<u8>::new().into()];
-                transaction.run(summary("INSERT", TABLE), insert, values).await?;
-                // A tag begins with its generation, which therefore only rises.
-                let text = "UPDATE tim_storage_key SET required = ? WHERE id = 1 AND required < ?";
-                let values = vec![tag.into(), (i64::from(generation) << 32).into()];
-                transaction.run(summary("UPDATE", TABLE), text, values).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let values = vec![Vec::<u8>::new().into()];
+            transaction.run(summary("INSERT", TABLE), insert, values).await?;
+            // A tag begins with its generation, which therefore only rises.
+            let text = "UPDATE tim_storage_key SET required = ? WHERE id = 1 AND required < ?";
+            let values = vec![tag.into(), (i64::from(generation) << 32).into()];
+            transaction.run(summary("UPDATE", TABLE), text, values).await?;
+            Ok(())
         })
         .await
     }
 
     async fn activate_key(&self, generation: u32) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |transaction| {
-            Box::pin(async move {
-                let text =
-                    "UPDATE tim_storage_key SET active = ?, table_code = 0 WHERE id = 1 AND active < ?";
-                let values = vec![i64::from(generation).into(); 2];
-                transaction.run(summary("UPDATE", TABLE), text, values).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let text = "UPDATE tim_storage_key SET active = ?, table_code = 0 WHERE id = 1 AND active < ?";
+            let values = vec![i64::from(generation).into(); 2];
+            transaction.run(summary("UPDATE", TABLE), text, values).await?;
+            Ok(())
         })
         .await
     }
@@ -141,12 +133,10 @@ impl Database {
     async fn await_transactions(&self) -> Result<(), StoreError> {
         for fence in self.fences().await? {
             let from = fence.from;
-            self.transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    transaction.limit_raise().await?;
-                    transaction.raise(from).await?;
-                    Ok((transaction, ()))
-                })
+            self.transact(Access::Write, async |transaction| {
+                transaction.limit_raise().await?;
+                transaction.raise(from).await?;
+                Ok(())
             })
             .await?;
         }

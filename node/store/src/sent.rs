@@ -21,8 +21,7 @@ impl Database {
     ) -> Result<Option<Entry>, StoreError> {
         let key = self.keys().conversation(conversation);
         let client_key = self.keys().client(conversation, sender, client_id, &content);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
+        self.transact(Access::Read, async |transaction| {
                 transaction
                     .admit_one(&conversation.0, epoch, Access::Read)
                     .await?;
@@ -41,10 +40,8 @@ impl Database {
                 let rows = transaction
                     .rows(summary("SELECT", MESSAGE.name), &text, values)
                     .await?;
-                let entry = rows.first().map(|row| self.entry(&key, row, 0)).transpose()?;
-                Ok((transaction, entry))
-            })
-        })
+                rows.first().map(|row| self.entry(&key, row, 0)).transpose()
+})
         .await
     }
 }

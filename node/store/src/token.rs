@@ -68,12 +68,10 @@ impl Database {
             used: false,
         };
         let row = &self.token_row(token, &unused, 1)?;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(token, epoch, Access::Write).await?;
-                transaction.insert_absent(&TOKEN, vec![row.clone()]).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(token, epoch, Access::Write).await?;
+            transaction.insert_absent(&TOKEN, vec![row.clone()]).await?;
+            Ok(())
         })
         .await
     }
@@ -108,23 +106,21 @@ impl Database {
         let slot = placement::slot(token).0 as i32;
         let key = self.keys().token(token);
         let sealed = self
-            .transact(Access::Read, &move |mut transaction| {
-                Box::pin(async move {
-                    transaction.admit_one(token, epoch, Access::Read).await?;
-                    let text = format!(
-                        "SELECT owner FROM tim_token WHERE slot = ? AND token = ? \
-                         AND used = {} AND expires_ms > ?",
-                        u8::from(used)
-                    );
-                    let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
-                    let rows = transaction
-                        .rows(summary("SELECT", TOKEN.name), &text, values)
-                        .await?;
-                    let sealed = rows
-                        .first()
-                        .and_then(|row| row.try_get_by_index::<Vec<u8>>(0).ok());
-                    Ok((transaction, sealed))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.admit_one(token, epoch, Access::Read).await?;
+                let text = format!(
+                    "SELECT owner FROM tim_token WHERE slot = ? AND token = ? \
+                     AND used = {} AND expires_ms > ?",
+                    u8::from(used)
+                );
+                let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
+                let rows = transaction
+                    .rows(summary("SELECT", TOKEN.name), &text, values)
+                    .await?;
+                let sealed = rows
+                    .first()
+                    .and_then(|row| row.try_get_by_index::<Vec<u8>>(0).ok());
+                Ok(sealed)
             })
             .await?;
         sealed
@@ -138,20 +134,18 @@ impl Database {
     pub async fn take_token(&self, epoch: Epoch, token: &[u8], now_ms: i64) -> Result<bool, StoreError> {
         let slot = placement::slot(token).0 as i32;
         let key = self.keys().token(token);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(token, epoch, Access::Write).await?;
-                let text = "UPDATE tim_token SET used = 1, version = 2 WHERE slot = ? AND token = ? \
-                            AND used = 0 AND expires_ms > ?";
-                let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
-                let taken = transaction
-                    .run(summary("UPDATE", TOKEN.name), text, values)
-                    .await?;
-                if taken == 1 {
-                    transaction.note_change(&TOKEN, &[Cell::Number(i64::from(slot)), Cell::bytes(&key)], 2);
-                }
-                Ok((transaction, taken == 1))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(token, epoch, Access::Write).await?;
+            let text = "UPDATE tim_token SET used = 1, version = 2 WHERE slot = ? AND token = ? \
+                AND used = 0 AND expires_ms > ?";
+            let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
+            let taken = transaction
+                .run(summary("UPDATE", TOKEN.name), text, values)
+                .await?;
+            if taken == 1 {
+                transaction.note_change(&TOKEN, &[Cell::Number(i64::from(slot)), Cell::bytes(&key)], 2);
+            }
+            Ok(taken == 1)
         })
         .await
     }
@@ -170,29 +164,26 @@ impl Database {
         // One lock order for all nodes, to avoid deadlocks.
         let mut order: Vec<usize> = (0..tokens.len()).collect();
         order.sort_by_key(|place| &tokens[*place].0);
-        let order = &order;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let admitted = transaction.admit(uses, Access::Write).await?;
-                let mut answers: Vec<Admitted<Option<TokenRow>>> =
-                    admitted.into_iter().map(|one| one.map(|()| None)).collect();
-                let mut changed = Vec::new();
-                for &place in order {
-                    let token = tokens[place].0.as_slice();
-                    if answers[place].is_ok()
-                        && let Some((mut row, version)) = transaction.lock_token(token).await?
-                    {
-                        if change(&mut row) {
-                            changed.push(transaction.database.token_row(token, &row, version + 1)?);
-                        }
-                        answers[place] = Ok(Some(row));
+        self.transact(Access::Write, async |transaction| {
+            let admitted = transaction.admit(uses, Access::Write).await?;
+            let mut answers: Vec<Admitted<Option<TokenRow>>> =
+                admitted.into_iter().map(|one| one.map(|()| None)).collect();
+            let mut changed = Vec::new();
+            for &place in &order {
+                let token = tokens[place].0.as_slice();
+                if answers[place].is_ok()
+                    && let Some((mut row, version)) = transaction.lock_token(token).await?
+                {
+                    if change(&mut row) {
+                        changed.push(transaction.database.token_row(token, &row, version + 1)?);
                     }
+                    answers[place] = Ok(Some(row));
                 }
-                if !changed.is_empty() {
-                    transaction.upsert(&TOKEN, changed).await?;
-                }
-                Ok((transaction, answers))
-            })
+            }
+            if !changed.is_empty() {
+                transaction.upsert(&TOKEN, changed).await?;
+            }
+            Ok(answers)
         })
         .await
     }
@@ -202,49 +193,47 @@ impl Database {
     /// Expired rows have no effect, so any node may sweep at any time. A range that is being copied keeps its rows,
     /// because both sides are compared.
     pub async fn sweep_expired(&self, now_ms: i64) -> Result<u64, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let starts: Vec<_> = transaction
-                    .all_fences()
-                    .await?
-                    .iter()
-                    .map(|fence| fence.from)
-                    .collect();
-                transaction.take(&starts).await?;
-                // Only the fences that were read under their locks are authoritative.
-                let quiet: Vec<_> = transaction
-                    .fences
-                    .iter()
-                    .filter(|fence| !fence.copying && fence.state == FenceState::Open)
-                    .map(|fence| (fence.from, fence.to))
-                    .collect();
-                let lapsed_ms = now_ms.saturating_sub(push::LIFETIME_MS);
-                let abandoned_ns = now_ms.saturating_sub(push::GIVE_UP_MS).saturating_mul(1_000_000);
-                let mut swept = 0;
-                for (from, to) in quiet {
-                    let over = [
-                        (&TOKEN, "expires_ms <= ?", now_ms),
-                        (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
-                        // The condition matches the index, because many events may be queued.
-                        (&OUTBOX, "target IN (1, 2, 3, 4) AND sent = ?", 1),
-                        (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
-                        // Left over after push, or one of its providers, was turned off.
-                        (&PUSH, "queue IN (1, 2, 3) AND due_ms <= ?", lapsed_ms),
-                        (&OUTBOX, "target = 4 AND sent = 0 AND made_ns <= ?", abandoned_ns),
-                    ];
-                    for (table, condition, value) in over {
-                        let text = format!(
-                            "DELETE FROM {} WHERE slot >= ? AND slot < ? AND {condition}",
-                            table.name
-                        );
-                        let values = vec![(from.0 as i32).into(), (to.0 as i32).into(), value.into()];
-                        swept += transaction
-                            .run(summary("DELETE", table.name), &text, values)
-                            .await?;
-                    }
+        self.transact(Access::Write, async |transaction| {
+            let starts: Vec<_> = transaction
+                .all_fences()
+                .await?
+                .iter()
+                .map(|fence| fence.from)
+                .collect();
+            transaction.take(&starts).await?;
+            // Only the fences that were read under their locks are authoritative.
+            let quiet: Vec<_> = transaction
+                .fences
+                .iter()
+                .filter(|fence| !fence.copying && fence.state == FenceState::Open)
+                .map(|fence| (fence.from, fence.to))
+                .collect();
+            let lapsed_ms = now_ms.saturating_sub(push::LIFETIME_MS);
+            let abandoned_ns = now_ms.saturating_sub(push::GIVE_UP_MS).saturating_mul(1_000_000);
+            let mut swept = 0;
+            for (from, to) in quiet {
+                let over = [
+                    (&TOKEN, "expires_ms <= ?", now_ms),
+                    (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
+                    // The condition matches the index, because many events may be queued.
+                    (&OUTBOX, "target IN (1, 2, 3, 4) AND sent = ?", 1),
+                    (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
+                    // Left over after push, or one of its providers, was turned off.
+                    (&PUSH, "queue IN (1, 2, 3) AND due_ms <= ?", lapsed_ms),
+                    (&OUTBOX, "target = 4 AND sent = 0 AND made_ns <= ?", abandoned_ns),
+                ];
+                for (table, condition, value) in over {
+                    let text = format!(
+                        "DELETE FROM {} WHERE slot >= ? AND slot < ? AND {condition}",
+                        table.name
+                    );
+                    let values = vec![(from.0 as i32).into(), (to.0 as i32).into(), value.into()];
+                    swept += transaction
+                        .run(summary("DELETE", table.name), &text, values)
+                        .await?;
                 }
-                Ok((transaction, swept))
-            })
+            }
+            Ok(swept)
         })
         .await
     }

@@ -34,8 +34,7 @@ impl Database {
 
     /// Returns whether the page has such an account, and its last row if another page may follow.
     async fn scan_names(&self, (slot, key): Position) -> Result<(bool, Option<Position>), StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
+        self.transact(Access::Read, async |transaction| {
                 let mut values = vec![slot.into(), slot.into(), key.to_vec().into()];
                 let served = transaction.and_served(&mut values).await?;
                 let text = format!(
@@ -54,9 +53,8 @@ impl Database {
                             && Address::of(&credential.id).is_some();
                     }
                 }
-                Ok((transaction, (found, last.filter(|_| rows.len() == PAGE))))
+                Ok((found, last.filter(|_| rows.len() == PAGE)))
             })
-        })
         .await
     }
 }

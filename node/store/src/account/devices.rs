@@ -64,8 +64,7 @@ impl Database {
             keys: self.device_keys(account),
         });
         let wanted = &wanted.collect::<Vec<_>>();
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
+        self.transact(Access::Read, async |transaction| {
                 let query = |transaction: &Transaction, keys| {
                     let engine = transaction.engine();
                     Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
@@ -84,9 +83,8 @@ impl Database {
                     let [owner, key] = &wanted[index].keys;
                     lists[index] = Ok(self.open_devices([owner, key], sealed)?);
                 }
-                Ok((transaction, lists))
+                Ok(lists)
             })
-        })
         .await
     }
 
@@ -97,27 +95,25 @@ impl Database {
         account: &AccountId,
         change: DeviceChange<'_, T>,
     ) -> Result<Option<T>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Write)
-                    .await?;
-                // The account's row is the lock, because the list's row may not exist yet.
-                let lock = transaction.row_lock();
-                if transaction.account(account, lock).await?.is_none() {
-                    return Ok((transaction, None));
-                }
-                let (before, version) = transaction.device_list(account).await?;
-                let (mut after, used) = (before.clone(), transaction.classes_of(account).await?);
-                let result = change(&mut after, &used);
-                if after != before {
-                    transaction.write_devices(account, &after, version + 1).await?;
-                    let released = after.released_since(&before);
-                    transaction.remove_push(account, &released).await?;
-                    transaction.owe_account(account, None).await?;
-                }
-                Ok((transaction, Some(result)))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Write)
+                .await?;
+            // The account's row is the lock, because the list's row may not exist yet.
+            let lock = transaction.row_lock();
+            if transaction.account(account, lock).await?.is_none() {
+                return Ok(None);
+            }
+            let (before, version) = transaction.device_list(account).await?;
+            let (mut after, used) = (before.clone(), transaction.classes_of(account).await?);
+            let result = change(&mut after, &used);
+            if after != before {
+                transaction.write_devices(account, &after, version + 1).await?;
+                let released = after.released_since(&before);
+                transaction.remove_push(account, &released).await?;
+                transaction.owe_account(account, None).await?;
+            }
+            Ok(Some(result))
         })
         .await
     }
@@ -128,25 +124,23 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<Option<DeviceAccess>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Read)
-                    .await?;
-                // The account first: a revocation between the two reads then shows in the devices.
-                let Some(stored) = transaction.account(account, "").await? else {
-                    return Ok((transaction, None));
-                };
-                let stamps = stored
-                    .stamps
-                    .unwrap_or_else(|| Stamps::initial(stored.account.created_ns, 0));
-                let access = DeviceAccess {
-                    stamp: stored.account.security_stamp(),
-                    version: stamps.access_version(stored.account.name),
-                    devices: transaction.device_list(account).await?.0,
-                };
-                Ok((transaction, Some(access)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            // The account first: a revocation between the two reads then shows in the devices.
+            let Some(stored) = transaction.account(account, "").await? else {
+                return Ok(None);
+            };
+            let stamps = stored
+                .stamps
+                .unwrap_or_else(|| Stamps::initial(stored.account.created_ns, 0));
+            let access = DeviceAccess {
+                stamp: stored.account.security_stamp(),
+                version: stamps.access_version(stored.account.name),
+                devices: transaction.device_list(account).await?.0,
+            };
+            Ok(Some(access))
         })
         .await
     }

@@ -57,12 +57,9 @@ impl Database {
         epoch: Epoch,
         id: &AccountId,
     ) -> Result<Option<AccountKeys>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
-                let keys = transaction.account_keys(id).await?;
-                Ok((transaction, keys))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
+            transaction.account_keys(id).await
         })
         .await
     }
@@ -73,26 +70,24 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Bytes>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", ACCOUNT_KEYS.name), || {
-                        format!(
-                            "SELECT k.place, a.record FROM {keys} {join} tim_account_keys a \
-                             ON a.slot = k.slot AND a.account = k.account",
-                            keys = key_rows(engine, &BY_ACCOUNT),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction.admit_each::<Option<Bytes>, 1>(wanted, query).await?;
-                for row in rows {
-                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                    found[index] = Ok(Some(self.key_bytes("record", &wanted[index].keys[0], &row, 1)?));
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| {
+                let engine = transaction.engine();
+                Query::over(keys, summary("SELECT", ACCOUNT_KEYS.name), || {
+                    format!(
+                        "SELECT k.place, a.record FROM {keys} {join} tim_account_keys a \
+                         ON a.slot = k.slot AND a.account = k.account",
+                        keys = key_rows(engine, &BY_ACCOUNT),
+                        join = join(engine),
+                    )
+                })
+            };
+            let (rows, mut found) = transaction.admit_each::<Option<Bytes>, 1>(wanted, query).await?;
+            for row in rows {
+                let index = read::place(&row, 0).map_err(|error| self.error(error))?;
+                found[index] = Ok(Some(self.key_bytes("record", &wanted[index].keys[0], &row, 1)?));
+            }
+            Ok(found)
         })
         .await
     }
@@ -104,12 +99,9 @@ impl Database {
         id: &AccountId,
         update: &KeysUpdate,
     ) -> Result<PutKeys, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                let outcome = transaction.put_keys(id, update).await?;
-                Ok((transaction, outcome))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            transaction.put_keys(id, update).await
         })
         .await
     }
@@ -122,52 +114,48 @@ impl Database {
         id: &AccountId,
         record: &Bytes,
     ) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                let lock = transaction.row_lock();
-                let exists = transaction.account(id, lock).await?.is_some();
-                let before = transaction.keys_row(id, lock).await?;
-                if exists
-                    && before
-                        .as_ref()
-                        .is_none_or(|row| row.keys.version == KeysVersion::CACHED)
-                {
-                    let keys = AccountKeys {
-                        version: KeysVersion::CACHED,
-                        record: record.clone(),
-                        vault: Bytes::new(),
-                    };
-                    let version = before.map_or(1, |row| row.version + 1);
-                    transaction.write_keys(id, &keys, false, version).await?;
-                }
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            let lock = transaction.row_lock();
+            let exists = transaction.account(id, lock).await?.is_some();
+            let before = transaction.keys_row(id, lock).await?;
+            if exists
+                && before
+                    .as_ref()
+                    .is_none_or(|row| row.keys.version == KeysVersion::CACHED)
+            {
+                let keys = AccountKeys {
+                    version: KeysVersion::CACHED,
+                    record: record.clone(),
+                    vault: Bytes::new(),
+                };
+                let version = before.map_or(1, |row| row.version + 1);
+                transaction.write_keys(id, &keys, false, version).await?;
+            }
+            Ok(())
         })
         .await
     }
 
     /// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
     pub async fn pending_rekeys(&self) -> Result<Vec<(AccountId, KeyGeneration)>, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let mut values = Vec::new();
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!(
-                    "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
-                     ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
-                );
-                let rows = transaction
-                    .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
-                    .await?;
-                let mut pending = Vec::with_capacity(rows.len());
-                for row in &rows {
-                    let key = read::key(row, 0).map_err(|error| self.error(error))?;
-                    let (id, version) = self.keys_version(&key, row, 1)?;
-                    pending.push((id, version.generation()));
-                }
-                Ok((transaction, pending))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values = Vec::new();
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
+                 ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
+            );
+            let rows = transaction
+                .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
+                .await?;
+            let mut pending = Vec::with_capacity(rows.len());
+            for row in &rows {
+                let key = read::key(row, 0).map_err(|error| self.error(error))?;
+                let (id, version) = self.keys_version(&key, row, 1)?;
+                pending.push((id, version.generation()));
+            }
+            Ok(pending)
         })
         .await
     }
@@ -180,20 +168,18 @@ impl Database {
         id: &AccountId,
         generation: KeyGeneration,
     ) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                // A single lock cannot deadlock, so the account's row is not needed.
-                if let Some(row) = transaction.keys_row(id, transaction.row_lock()).await?
-                    && row.rekey_pending
-                    && row.keys.version.generation() == generation
-                {
-                    transaction
-                        .write_keys(id, &row.keys, false, row.version + 1)
-                        .await?;
-                }
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            // A single lock cannot deadlock, so the account's row is not needed.
+            if let Some(row) = transaction.keys_row(id, transaction.row_lock()).await?
+                && row.rekey_pending
+                && row.keys.version.generation() == generation
+            {
+                transaction
+                    .write_keys(id, &row.keys, false, row.version + 1)
+                    .await?;
+            }
+            Ok(())
         })
         .await
     }

@@ -63,12 +63,10 @@ impl Database {
         epoch: Epoch,
         id: &AccountId,
     ) -> Result<Option<AccountRecord>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
-                let found = transaction.record(id, "").await?;
-                Ok((transaction, found.map(|(record, _)| record)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
+            let found = transaction.record(id, "").await?;
+            Ok(found.map(|(record, _)| record))
         })
         .await
     }
@@ -83,35 +81,31 @@ impl Database {
             .iter()
             .map(|(slot, _, epoch)| (*slot, *epoch))
             .collect::<Vec<_>>();
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let admitted = transaction.admit(uses, Access::Read).await?;
-                let (mut records, mut vault_bytes) = (Vec::with_capacity(rows.len()), 0);
-                for (&(slot, key, _), admitted) in rows.iter().zip(admitted) {
-                    if let Err(refused) = admitted {
-                        let database = self.name().clone();
-                        records.push(Err(StoreError::FenceRefused {
-                            database,
-                            slot,
-                            refused,
-                        }));
-                        continue;
-                    }
-                    records.push(match transaction.record_at((slot, key), None, "").await {
-                        Err(error @ (StoreError::DamagedRow { .. } | StoreError::RowTooNew { .. })) => {
-                            Err(error)
-                        }
-                        found => Ok(found?.map(|(record, _)| record)),
-                    });
-                    if let Some(Ok(Some(record))) = records.last() {
-                        vault_bytes += record.keys().map_or(0, |keys| keys.vault.len());
-                    }
-                    if vault_bytes > VAULT_BYTES_PER_READ {
-                        break;
-                    }
+        self.transact(Access::Read, async |transaction| {
+            let admitted = transaction.admit(uses, Access::Read).await?;
+            let (mut records, mut vault_bytes) = (Vec::with_capacity(rows.len()), 0);
+            for (&(slot, key, _), admitted) in rows.iter().zip(admitted) {
+                if let Err(refused) = admitted {
+                    let database = self.name().clone();
+                    records.push(Err(StoreError::FenceRefused {
+                        database,
+                        slot,
+                        refused,
+                    }));
+                    continue;
                 }
-                Ok((transaction, records))
-            })
+                records.push(match transaction.record_at((slot, key), None, "").await {
+                    Err(error @ (StoreError::DamagedRow { .. } | StoreError::RowTooNew { .. })) => Err(error),
+                    found => Ok(found?.map(|(record, _)| record)),
+                });
+                if let Some(Ok(Some(record))) = records.last() {
+                    vault_bytes += record.keys().map_or(0, |keys| keys.vault.len());
+                }
+                if vault_bytes > VAULT_BYTES_PER_READ {
+                    break;
+                }
+            }
+            Ok(records)
         })
         .await
     }
@@ -125,14 +119,11 @@ impl Database {
         from: DataCenterNumber,
         now_ms: i64,
     ) -> Result<Merged, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(record.id.as_bytes(), epoch, Access::Write)
-                    .await?;
-                let merged = transaction.merge_account(record, from, now_ms).await?;
-                Ok((transaction, merged))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(record.id.as_bytes(), epoch, Access::Write)
+                .await?;
+            transaction.merge_account(record, from, now_ms).await
         })
         .await
     }
@@ -143,29 +134,27 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SentMessages>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", ACCOUNT.name), || {
-                        format!(
-                            "SELECT k.place, a.profile FROM {keys} {join} tim_account a \
-                             ON a.slot = k.slot AND a.account = k.account AND LENGTH(a.credential) = 0",
-                            keys = key_rows(engine, &BY_ACCOUNT),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction
-                    .admit_each::<Option<SentMessages>, 1>(wanted, query)
-                    .await?;
-                for row in rows {
-                    let place = read::place(&row, 0).map_err(|error| self.error(error))?;
-                    let tombstone = self.tombstone(&wanted[place].keys[0], &row, 1)?;
-                    found[place] = Ok(Some(sent_of(tombstone.as_ref())));
-                }
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let query = |transaction: &Transaction, keys| {
+                let engine = transaction.engine();
+                Query::over(keys, summary("SELECT", ACCOUNT.name), || {
+                    format!(
+                        "SELECT k.place, a.profile FROM {keys} {join} tim_account a \
+                         ON a.slot = k.slot AND a.account = k.account AND LENGTH(a.credential) = 0",
+                        keys = key_rows(engine, &BY_ACCOUNT),
+                        join = join(engine),
+                    )
+                })
+            };
+            let (rows, mut found) = transaction
+                .admit_each::<Option<SentMessages>, 1>(wanted, query)
+                .await?;
+            for row in rows {
+                let place = read::place(&row, 0).map_err(|error| self.error(error))?;
+                let tombstone = self.tombstone(&wanted[place].keys[0], &row, 1)?;
+                found[place] = Ok(Some(sent_of(tombstone.as_ref())));
+            }
+            Ok(found)
         })
         .await
     }

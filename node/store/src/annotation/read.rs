@@ -62,11 +62,8 @@ impl Database {
         messages: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let found = transaction.annotations(messages, max_bytes).await?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.annotations(messages, max_bytes).await
         })
         .await
     }

@@ -71,26 +71,23 @@ impl Database {
             Cell::Bytes(self.encrypt_attachment(key, attachment)?),
             Cell::Number(attachment.next_version()),
         ]);
-        let row = &row;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let owner = attachment.owner.as_bytes();
-                transaction.admit_one(owner, epoch, Access::Write).await?;
-                transaction.lock_quota(key).await?;
-                if attachment.replication.copy_of.is_some()
-                    && !transaction
-                        .rows_by_key(&ATTACHMENT, &[key.cells()])
-                        .await?
-                        .is_empty()
-                {
-                    return Ok((transaction, Ok(())));
-                }
-                let admitted = quota.admit(transaction.usage(key).await?, attachment.size);
-                if admitted.is_ok() {
-                    transaction.insert_new(&ATTACHMENT, vec![row.clone()]).await?;
-                }
-                Ok((transaction, admitted))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let owner = attachment.owner.as_bytes();
+            transaction.admit_one(owner, epoch, Access::Write).await?;
+            transaction.lock_quota(key).await?;
+            if attachment.replication.copy_of.is_some()
+                && !transaction
+                    .rows_by_key(&ATTACHMENT, &[key.cells()])
+                    .await?
+                    .is_empty()
+            {
+                return Ok(Ok(()));
+            }
+            let admitted = quota.admit(transaction.usage(key).await?, attachment.size);
+            if admitted.is_ok() {
+                transaction.insert_new(&ATTACHMENT, vec![row.clone()]).await?;
+            }
+            Ok(admitted)
         })
         .await
     }
@@ -98,14 +95,11 @@ impl Database {
     /// Returns how much of its quota an account uses.
     pub async fn attachment_usage(&self, epoch: Epoch, owner: &AccountId) -> Result<Usage, StoreError> {
         let key = self.attachment_key(owner, MessageKey::default());
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let usage = transaction.usage(key).await?;
-                Ok((transaction, usage))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Read)
+                .await?;
+            transaction.usage(key).await
         })
         .await
     }

@@ -82,13 +82,8 @@ impl Database {
         &self,
         after: Option<ScanCursor>,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let page = self
-                    .attachment_page(&transaction, after, Slot(SLOT_COUNT))
-                    .await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            self.attachment_page(transaction, after, Slot(SLOT_COUNT)).await
         })
         .await
     }
@@ -100,14 +95,12 @@ impl Database {
         epoch: Epoch,
         after: ScanCursor,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let range = transaction.admit_range(after.slot(), Slot(SLOT_COUNT), epoch);
-                let until = range.await?.until;
-                let (records, next) = self.attachment_page(&transaction, Some(after), until).await?;
-                let next_range = (until.0 < SLOT_COUNT).then(|| ScanCursor::before(until));
-                Ok((transaction, (records, next.or(next_range))))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let range = transaction.admit_range(after.slot(), Slot(SLOT_COUNT), epoch);
+            let until = range.await?.until;
+            let (records, next) = self.attachment_page(transaction, Some(after), until).await?;
+            let next_range = (until.0 < SLOT_COUNT).then(|| ScanCursor::before(until));
+            Ok((records, next.or(next_range)))
         })
         .await
     }
@@ -146,21 +139,19 @@ impl Database {
         owner: &AccountId,
     ) -> Result<Vec<Attachment>, StoreError> {
         let key = self.attachment_key(owner, MessageKey::default());
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let text = format!(
-                    "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? \
-                     AND version < {FIRST_SETTLED_VERSION} LIMIT {PAGE_ROWS}"
-                );
-                let values = vec![key.slot.into(), key.account.to_vec().into()];
-                let rows = transaction
-                    .rows(summary("SELECT", ATTACHMENT.name), &text, values)
-                    .await?;
-                Ok((transaction, self.readable(&rows)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Read)
+                .await?;
+            let text = format!(
+                "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? \
+                 AND version < {FIRST_SETTLED_VERSION} LIMIT {PAGE_ROWS}"
+            );
+            let values = vec![key.slot.into(), key.account.to_vec().into()];
+            let rows = transaction
+                .rows(summary("SELECT", ATTACHMENT.name), &text, values)
+                .await?;
+            Ok(self.readable(&rows))
         })
         .await
     }
@@ -176,22 +167,20 @@ impl Database {
             attachment: after.unwrap_or_default(),
             ..self.attachment_key(owner, MessageKey::default())
         };
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(owner.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let text = format!(
-                    "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? AND attachment > ? \
-                     ORDER BY attachment LIMIT {PAGE_ROWS}"
-                );
-                let rows = transaction
-                    .rows(summary("SELECT", ATTACHMENT.name), &text, key.values())
-                    .await?;
-                let next = rows.get(PAGE_ROWS - 1).map(|row| read::key(row, 1)).transpose();
-                let next = next.map_err(|error| self.error(error))?;
-                Ok((transaction, (self.readable(&rows), next)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(owner.as_bytes(), epoch, Access::Read)
+                .await?;
+            let text = format!(
+                "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? AND attachment > ? \
+                 ORDER BY attachment LIMIT {PAGE_ROWS}"
+            );
+            let rows = transaction
+                .rows(summary("SELECT", ATTACHMENT.name), &text, key.values())
+                .await?;
+            let next = rows.get(PAGE_ROWS - 1).map(|row| read::key(row, 1)).transpose();
+            let next = next.map_err(|error| self.error(error))?;
+            Ok((self.readable(&rows), next))
         })
         .await
     }
@@ -213,39 +202,35 @@ impl Database {
         conversation: &ConversationId,
         carrier: Carrier,
     ) -> Result<(MessageState, Seq), StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let key = self.keys().conversation(conversation);
-                let mut values = vec![key.to_vec().into(), carrier.key.0.to_vec().into()];
-                // Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
-                let index = match (self.engine(), carrier.client_id) {
-                    (Engine::MySql, _) => "",
-                    (_, None) => " AND client_key IS NULL",
-                    (_, Some(id)) => {
-                        values
-                            .extend([[0; 8], [0xff; 8]].map(|rest| [id.to_be_bytes(), rest].concat().into()));
-                        " AND client_key BETWEEN ? AND ?"
-                    }
-                };
-                let text = format!(
-                    "SELECT kind, seq FROM tim_message WHERE conversation = ? AND message = ?{index}"
-                );
-                let rows = transaction
-                    .rows(summary("SELECT", MESSAGE.name), &text, values)
-                    .await?;
-                let kind = rows.first().map(|row| row.try_get_by_index::<i16>(0)).transpose();
-                let state = match kind.map_err(|error| self.error(error))? {
-                    None => MessageState::Absent,
-                    Some(kind) if kind == EntryKind::Tombstone.to_code() => MessageState::Erased,
-                    Some(_) => MessageState::Live,
-                };
-                let seq = rows.first().map_or(Ok(0), |row| read::number(row, 1));
-                let seq = Seq(seq.map_err(|error| self.error(error))?);
-                Ok((transaction, (state, seq)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            let key = self.keys().conversation(conversation);
+            let mut values = vec![key.to_vec().into(), carrier.key.0.to_vec().into()];
+            // Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
+            let index = match (self.engine(), carrier.client_id) {
+                (Engine::MySql, _) => "",
+                (_, None) => " AND client_key IS NULL",
+                (_, Some(id)) => {
+                    values.extend([[0; 8], [0xff; 8]].map(|rest| [id.to_be_bytes(), rest].concat().into()));
+                    " AND client_key BETWEEN ? AND ?"
+                }
+            };
+            let text =
+                format!("SELECT kind, seq FROM tim_message WHERE conversation = ? AND message = ?{index}");
+            let rows = transaction
+                .rows(summary("SELECT", MESSAGE.name), &text, values)
+                .await?;
+            let kind = rows.first().map(|row| row.try_get_by_index::<i16>(0)).transpose();
+            let state = match kind.map_err(|error| self.error(error))? {
+                None => MessageState::Absent,
+                Some(kind) if kind == EntryKind::Tombstone.to_code() => MessageState::Erased,
+                Some(_) => MessageState::Live,
+            };
+            let seq = rows.first().map_or(Ok(0), |row| read::number(row, 1));
+            let seq = Seq(seq.map_err(|error| self.error(error))?);
+            Ok((state, seq))
         })
         .await
     }
@@ -257,14 +242,11 @@ impl Database {
         conversation: &ConversationId,
         seq: Seq,
     ) -> Result<Option<Entry>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let entry = transaction.entry_at(conversation, seq).await?;
-                Ok((transaction, entry))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.entry_at(conversation, seq).await
         })
         .await
     }

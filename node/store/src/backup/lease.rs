@@ -172,11 +172,8 @@ impl Restore {
     async fn content(&self, database: &Database) -> Result<Content, StoreError> {
         // Only a writer creates a missing SQLite file.
         database
-            .transact(Access::Write, &move |transaction| {
-                Box::pin(async move {
-                    let content = Box::pin(self.read_content(&transaction)).await?;
-                    Ok((transaction, content))
-                })
+            .transact(Access::Write, async |transaction| {
+                Box::pin(self.read_content(transaction)).await
             })
             .await
     }
@@ -227,21 +224,18 @@ impl Restore {
                 ),
                 _ => ("rows_copied < ?", vec![token.into(), token.into()]),
             };
-            let values = &values;
             let update = &format!(
                 "UPDATE tim_copy SET rows_copied = ?, slot = 0, done = {COPYING} WHERE {ROW} AND {condition}"
             );
             let is_taken = database
-                .transact(Access::Write, &move |transaction| {
-                    Box::pin(async move {
-                        transaction.insert_lease().await?;
-                        let touched = transaction
-                            .run(summary("UPDATE", TABLE), update, values.clone())
-                            .await?;
-                        // Fails if the previous holder has committed its restore.
-                        transaction.check_binding().await?;
-                        Ok((transaction, touched == 1))
-                    })
+                .transact(Access::Write, async |transaction| {
+                    transaction.insert_lease().await?;
+                    let touched = transaction
+                        .run(summary("UPDATE", TABLE), update, values.clone())
+                        .await?;
+                    // Fails if the previous holder has committed its restore.
+                    transaction.check_binding().await?;
+                    Ok(touched == 1)
                 })
                 .await?;
             if !is_taken {
@@ -264,28 +258,25 @@ impl Restore {
     /// Binds a verified database to the cluster. With a token, it fails unless that still holds the lease.
     pub(super) async fn bind(&self, database: &Database, token: Option<i64>) -> Result<(), StoreError> {
         database
-            .transact(Access::Write, &move |transaction| {
-                Box::pin(async move {
-                    if let Some(token) = token {
-                        transaction.hold_lease(token).await?;
-                    } else if transaction.owner().await?.as_ref() != Some(&self.store.shared.cluster) {
-                        return Ok((transaction, ()));
-                    }
-                    let text =
-                        format!("UPDATE tim_copy SET done = {COMPLETE} WHERE {ROW} AND done = {VERIFIED}");
-                    if transaction
-                        .run(summary("UPDATE", TABLE), &text, Vec::new())
-                        .await?
-                        == 1
-                    {
-                        let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
-                        let values = vec![self.cluster.as_str().into()];
-                        transaction
-                            .run(summary("UPDATE", "tim_binding"), text, values)
-                            .await?;
-                    }
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Write, async |transaction| {
+                if let Some(token) = token {
+                    transaction.hold_lease(token).await?;
+                } else if transaction.owner().await?.as_ref() != Some(&self.store.shared.cluster) {
+                    return Ok(());
+                }
+                let text = format!("UPDATE tim_copy SET done = {COMPLETE} WHERE {ROW} AND done = {VERIFIED}");
+                if transaction
+                    .run(summary("UPDATE", TABLE), &text, Vec::new())
+                    .await?
+                    == 1
+                {
+                    let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
+                    let values = vec![self.cluster.as_str().into()];
+                    transaction
+                        .run(summary("UPDATE", "tim_binding"), text, values)
+                        .await?;
+                }
+                Ok(())
             })
             .await
     }

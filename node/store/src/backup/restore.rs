@@ -219,21 +219,17 @@ impl Writer<'_> {
 
     async fn change(&self, database: &Database, change: Change<'_>) -> Result<(), StoreError> {
         database
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    transaction.hold_lease(self.token).await?;
-                    match change {
-                        Change::Heartbeat => {}
-                        Change::Release => transaction.release_lease().await?,
-                        Change::Reset => Box::pin(self.reset(&transaction)).await?,
-                        Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
-                        Change::Insert(table, rows) => {
-                            transaction.upsert_quietly(table, rows.to_vec()).await?
-                        }
-                        Change::Complete => Box::pin(self.complete(&mut transaction)).await?,
-                    }
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Write, async |transaction| {
+                transaction.hold_lease(self.token).await?;
+                match change {
+                    Change::Heartbeat => {}
+                    Change::Release => transaction.release_lease().await?,
+                    Change::Reset => Box::pin(self.reset(transaction)).await?,
+                    Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
+                    Change::Insert(table, rows) => transaction.upsert_quietly(table, rows.to_vec()).await?,
+                    Change::Complete => Box::pin(self.complete(transaction)).await?,
+                }
+                Ok(())
             })
             .await
     }
@@ -304,11 +300,8 @@ async fn read_piece(
     behind: &Behind,
 ) -> Result<Piece, Report> {
     database
-        .transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let piece = transaction.read_piece(table, range, behind).await?;
-                Ok((transaction, piece))
-            })
+        .transact(Access::Read, async |transaction| {
+            transaction.read_piece(table, range, behind).await
         })
         .await
         .map_err(report)

@@ -35,14 +35,11 @@ impl Database {
         deletion: &Deletion,
         behind: Seq,
     ) -> Result<Option<Seq>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Write)
-                    .await?;
-                let last = transaction.erase_entries(conversation, deletion, behind).await?;
-                Ok((transaction, last))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            transaction.erase_entries(conversation, deletion, behind).await
         })
         .await
     }

@@ -21,18 +21,16 @@ impl Database {
         id: &ConversationId,
         account: &AccountId,
     ) -> Result<(), StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_one(&id.0, epoch, Access::Write).await?;
-                if let Some((state, false)) = transaction.lock_conversation(id).await? {
-                    let mut member = RoomMember::stranger(account.clone());
-                    member.windows.open(state.head);
-                    let (slot, key) = (placement::slot(&id.0), self.keys().conversation(id));
-                    let row = self.member_row(slot, &key, &member, state.version.next().0 as i64)?;
-                    transaction.upsert(&ROOM_MEMBER, vec![row]).await?;
-                }
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(&id.0, epoch, Access::Write).await?;
+            if let Some((state, false)) = transaction.lock_conversation(id).await? {
+                let mut member = RoomMember::stranger(account.clone());
+                member.windows.open(state.head);
+                let (slot, key) = (placement::slot(&id.0), self.keys().conversation(id));
+                let row = self.member_row(slot, &key, &member, state.version.next().0 as i64)?;
+                transaction.upsert(&ROOM_MEMBER, vec![row]).await?;
+            }
+            Ok(())
         })
         .await
     }

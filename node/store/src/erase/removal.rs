@@ -38,24 +38,22 @@ impl Database {
         account: &AccountId,
     ) -> Result<Removal, StoreError> {
         let key = &self.keys().account(account);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(&conversation.0, epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
-                    let text = format!(
-                        "DELETE FROM {} WHERE slot = ? AND conversation = ? AND account = ?",
-                        table.name
-                    );
-                    let mut values = transaction.conversation_key(conversation);
-                    values.push(key.to_vec().into());
-                    transaction
-                        .run(summary("DELETE", table.name), &text, values)
-                        .await?;
-                }
-                Ok((transaction, Removal::Done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(&conversation.0, epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
+                let text = format!(
+                    "DELETE FROM {} WHERE slot = ? AND conversation = ? AND account = ?",
+                    table.name
+                );
+                let mut values = transaction.conversation_key(conversation);
+                values.push(key.to_vec().into());
+                transaction
+                    .run(summary("DELETE", table.name), &text, values)
+                    .await?;
+            }
+            Ok(Removal::Done)
         })
         .await
     }
@@ -69,23 +67,21 @@ impl Database {
     ) -> Result<Removal, StoreError> {
         let keys = self.keys();
         let (owner, listed) = (&keys.account(account), &keys.conversation(conversation));
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(account.as_bytes(), epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                let text =
-                    "DELETE FROM tim_account_conversation WHERE slot = ? AND account = ? AND conversation = ?";
-                let values = vec![
-                    slot_of(account.as_bytes()).into(),
-                    owner.to_vec().into(),
-                    listed.to_vec().into(),
-                ];
-                transaction
-                    .run(summary("DELETE", ACCOUNT_CONVERSATION.name), text, values)
-                    .await?;
-                Ok((transaction, Removal::Done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            let text =
+                "DELETE FROM tim_account_conversation WHERE slot = ? AND account = ? AND conversation = ?";
+            let values = vec![
+                slot_of(account.as_bytes()).into(),
+                owner.to_vec().into(),
+                listed.to_vec().into(),
+            ];
+            transaction
+                .run(summary("DELETE", ACCOUNT_CONVERSATION.name), text, values)
+                .await?;
+            Ok(Removal::Done)
         })
         .await
     }
@@ -97,14 +93,11 @@ impl Database {
         epoch: Epoch,
         conversation: &ConversationId,
     ) -> Result<Removal, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(&conversation.0, epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                let removed = transaction.remove_conversation(conversation).await?;
-                Ok((transaction, removed))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(&conversation.0, epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            transaction.remove_conversation(conversation).await
         })
         .await
     }
@@ -112,21 +105,19 @@ impl Database {
     /// Removes the devices and push registrations of an address whose hosting has ended. Safe to repeat.
     pub async fn remove_devices(&self, epoch: Epoch, account: &AccountId) -> Result<Removal, StoreError> {
         let key = &self.keys().account(account);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(account.as_bytes(), epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                let devices = format!(" AND listed IN ({DEVICE_CLASS}, {DEVICES})");
-                for (table, only) in [(&ACCOUNT_CONVERSATION, devices.as_str()), (&PUSH, "")] {
-                    let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
-                    let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                    transaction
-                        .run(summary("DELETE", table.name), &text, values)
-                        .await?;
-                }
-                Ok((transaction, Removal::Done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            let devices = format!(" AND listed IN ({DEVICE_CLASS}, {DEVICES})");
+            for (table, only) in [(&ACCOUNT_CONVERSATION, devices.as_str()), (&PUSH, "")] {
+                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction
+                    .run(summary("DELETE", table.name), &text, values)
+                    .await?;
+            }
+            Ok(Removal::Done)
         })
         .await
     }
@@ -139,34 +130,32 @@ impl Database {
         id: DeletedId,
     ) -> Result<Removal, StoreError> {
         let key = &self.keys().account(account);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if !transaction.may_remove(account.as_bytes(), epoch).await? {
-                    return Ok((transaction, Removal::Copying));
-                }
-                for table in [
-                    &ACCOUNT_CONVERSATION,
-                    &ACCOUNT_BLOCK,
-                    &ACCOUNT_KEYS,
-                    &PUSH,
-                    &ACCOUNT_DELETION,
-                ] {
-                    let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
-                    let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                    transaction
-                        .run(summary("DELETE", table.name), &text, values)
-                        .await?;
-                }
-                if id == DeletedId::Free {
-                    let text =
-                        "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
-                    let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                    transaction
-                        .run(summary("DELETE", ACCOUNT.name), text, values)
-                        .await?;
-                }
-                Ok((transaction, Removal::Done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            for table in [
+                &ACCOUNT_CONVERSATION,
+                &ACCOUNT_BLOCK,
+                &ACCOUNT_KEYS,
+                &PUSH,
+                &ACCOUNT_DELETION,
+            ] {
+                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction
+                    .run(summary("DELETE", table.name), &text, values)
+                    .await?;
+            }
+            if id == DeletedId::Free {
+                let text =
+                    "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction
+                    .run(summary("DELETE", ACCOUNT.name), text, values)
+                    .await?;
+            }
+            Ok(Removal::Done)
         })
         .await
     }

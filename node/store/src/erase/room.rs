@@ -48,16 +48,13 @@ impl Database {
             .successor(epoch, &conversation, account, now_ns / 1_000_000)
             .await?;
         let (conversation, successor) = (&conversation, successor.as_ref());
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Write)
-                    .await?;
-                let done = transaction
-                    .detach_from_room(conversation, (account, successor), announce.then_some(now_ns))
-                    .await?;
-                Ok((transaction, done))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            transaction
+                .detach_from_room(conversation, (account, successor), announce.then_some(now_ns))
+                .await
         })
         .await
     }
@@ -82,11 +79,8 @@ impl Database {
         let mut behind: Option<RowKey> = None;
         loop {
             let page = self
-                .transact(Access::Read, &move |mut transaction| {
-                    Box::pin(async move {
-                        let page = transaction.members_behind(conversation, epoch, behind).await?;
-                        Ok((transaction, page))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    transaction.members_behind(conversation, epoch, behind).await
                 })
                 .await?;
             for (_, member) in page.iter().filter(|(_, member)| member.account != *account) {

@@ -37,11 +37,8 @@ impl Database {
     pub(crate) async fn trim_grants(&self, retained: &Retained) -> Result<(), StoreError> {
         loop {
             let removal = self
-                .transact(Access::Write, &move |mut transaction| {
-                    Box::pin(async move {
-                        let removal = transaction.trim_grants(retained).await?;
-                        Ok((transaction, removal))
-                    })
+                .transact(Access::Write, async |transaction| {
+                    transaction.trim_grants(retained).await
                 })
                 .await?;
             if removal != Removal::Some {
@@ -58,14 +55,12 @@ impl Database {
         conversation: &ConversationId,
         deletion: &Deletion,
     ) -> Result<Removal, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let removal = match transaction.may_remove(&conversation.0, epoch).await? {
-                    true => transaction.remove_grants(conversation, deletion).await?,
-                    false => Removal::Copying,
-                };
-                Ok((transaction, removal))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let removal = match transaction.may_remove(&conversation.0, epoch).await? {
+                true => transaction.remove_grants(conversation, deletion).await?,
+                false => Removal::Copying,
+            };
+            Ok(removal)
         })
         .await
     }

@@ -114,13 +114,10 @@ impl Database {
         reduce: fn(&Entry) -> Option<P>,
         is_mention: Mentions,
     ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let details = transaction
-                    .inbox_details(account, queries, reduce, is_mention)
-                    .await?;
-                Ok((transaction, details))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .inbox_details(account, queries, reduce, is_mention)
+                .await
         })
         .await
     }

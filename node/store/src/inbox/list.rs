@@ -77,25 +77,23 @@ impl Database {
         known: Option<&Arc<InboxList>>,
     ) -> Result<Arc<InboxList>, StoreError> {
         let error = |error| self.error(error);
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(account.as_bytes(), epoch, Access::Read)
-                    .await?;
-                let engine = self.engine();
-                if let Some(known) = known {
-                    let rows = transaction.list_rows(account, &KEYS.list(engine)).await?;
-                    let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
-                    if stored == known.stored {
-                        return Ok((transaction, Arc::clone(known)));
-                    }
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let engine = self.engine();
+            if let Some(known) = known {
+                let rows = transaction.list_rows(account, &KEYS.list(engine)).await?;
+                let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
+                if stored == known.stored {
+                    return Ok(Arc::clone(known));
                 }
-                let rows = transaction.list_rows(account, &ROWS.list(engine)).await?;
-                let rows = ROWS.read(engine, &rows).map_err(error)?;
-                let known = known.map(|known| known.conversations()).unwrap_or_default();
-                let list = self.decrypt_list(account, rows, known)?;
-                Ok((transaction, Arc::new(list)))
-            })
+            }
+            let rows = transaction.list_rows(account, &ROWS.list(engine)).await?;
+            let rows = ROWS.read(engine, &rows).map_err(error)?;
+            let known = known.map(|known| known.conversations()).unwrap_or_default();
+            let list = self.decrypt_list(account, rows, known)?;
+            Ok(Arc::new(list))
         })
         .await
     }

@@ -75,11 +75,8 @@ impl Database {
         &self,
         reads: &[(MailboxRead, Epoch)],
     ) -> Result<Vec<Admitted<Result<Page, Refusal>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let pages = transaction.read_mailboxes(reads).await?;
-                Ok((transaction, pages))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.read_mailboxes(reads).await
         })
         .await
     }

@@ -50,11 +50,8 @@ impl Database {
         context: &Context,
         from: Option<DataCenterNumber>,
     ) -> Result<Vec<Admitted<Result<Position, Refusal>>>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let outcomes = transaction.change_mailboxes(changes, context, from).await?;
-                Ok((transaction, outcomes))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.change_mailboxes(changes, context, from).await
         })
         .await
     }

@@ -41,14 +41,11 @@ impl Database {
         limit: u32,
     ) -> Result<ReceiptPage, StoreError> {
         let limit = limit.clamp(1, MAX_RECEIPTS) as usize;
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let page = transaction.receipts(conversation, after, limit).await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.receipts(conversation, after, limit).await
         })
         .await
     }

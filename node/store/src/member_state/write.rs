@@ -165,11 +165,8 @@ impl Database {
         items: &[Item<'_>],
         informed: Option<DataCenterNumber>,
     ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let outcomes = transaction.update_member_states(items, informed).await?;
-                Ok((transaction, outcomes))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.update_member_states(items, informed).await
         })
         .await
     }

@@ -17,27 +17,19 @@ impl Database {
     /// # Errors
     /// [`StoreError::OtherAccountIds`] if the stored IDs derive from another rule. That needs action.
     pub(super) async fn keep_account_rule(&self, rule: &RowKey) -> Result<(), StoreError> {
-        let noted = self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let noted = transaction.account_rule().await?;
-                Ok((transaction, noted))
-            })
-        });
+        let noted = self.transact(Access::Read, async |transaction| transaction.account_rule().await);
         if noted.await?.is_some_and(|noted| noted == *rule) {
             return Ok(());
         }
-        self.transact(Access::Write, &|transaction| {
-            Box::pin(async move {
-                let noted = transaction.account_rule().await?;
-                let is_another = noted.is_some_and(|noted| noted != *rule);
-                if is_another && transaction.has_ids().await? {
-                    return Err(StoreError::OtherAccountIds {
-                        database: self.name().clone(),
-                    });
-                }
-                transaction.note_account_rule(rule).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let noted = transaction.account_rule().await?;
+            let is_another = noted.is_some_and(|noted| noted != *rule);
+            if is_another && transaction.has_ids().await? {
+                return Err(StoreError::OtherAccountIds {
+                    database: self.name().clone(),
+                });
+            }
+            transaction.note_account_rule(rule).await
         })
         .await
     }

@@ -170,44 +170,39 @@ impl Database {
     }
 
     async fn bootstrap_record(&self) -> Result<Option<Record>, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let record = transaction.bootstrap_record().await?;
-                Ok((transaction, record))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.bootstrap_record().await
         })
         .await
     }
 
     /// Writes `wanted` if the copy still is `expected`.
     async fn swap_bootstrap(&self, expected: Option<&Record>, wanted: &Record) -> Result<(), StoreError> {
-        self.transact(Access::Write, &|transaction| {
-            Box::pin(async move {
-                let Bootstrap { node, raft_id } = &wanted.holder;
+        self.transact(Access::Write, async |transaction| {
+            let Bootstrap { node, raft_id } = &wanted.holder;
+            transaction
+                .insert_bootstrap_row(GROUP_ROW, node, *raft_id)
+                .await?;
+            // Locks the row before it is read.
+            let lock = "UPDATE tim_bootstrap SET raft_id = raft_id WHERE id = 1";
+            transaction
+                .run(summary("UPDATE", TABLE), lock, Vec::new())
+                .await?;
+            let inserted = Record {
+                generation: 0,
+                ..wanted.clone()
+            };
+            if transaction.bootstrap_record().await?.as_ref() == expected.or(Some(&inserted)) {
                 transaction
-                    .insert_bootstrap_row(GROUP_ROW, node, *raft_id)
+                    .update_bootstrap_row(GROUP_ROW, node, *raft_id)
                     .await?;
-                // Locks the row before it is read.
-                let lock = "UPDATE tim_bootstrap SET raft_id = raft_id WHERE id = 1";
-                transaction
-                    .run(summary("UPDATE", TABLE), lock, Vec::new())
-                    .await?;
-                let inserted = Record {
-                    generation: 0,
-                    ..wanted.clone()
-                };
-                if transaction.bootstrap_record().await?.as_ref() == expected.or(Some(&inserted)) {
-                    transaction
-                        .update_bootstrap_row(GROUP_ROW, node, *raft_id)
-                        .await?;
-                    if wanted.generation > 0 {
-                        let (row, generation) = (GENERATION_ROW, wanted.generation);
-                        transaction.insert_bootstrap_row(row, node, generation).await?;
-                        transaction.update_bootstrap_row(row, node, generation).await?;
-                    }
+                if wanted.generation > 0 {
+                    let (row, generation) = (GENERATION_ROW, wanted.generation);
+                    transaction.insert_bootstrap_row(row, node, generation).await?;
+                    transaction.update_bootstrap_row(row, node, generation).await?;
                 }
-                Ok((transaction, ()))
-            })
+            }
+            Ok(())
         })
         .await
     }

@@ -28,14 +28,12 @@ impl Store {
 impl Database {
     /// Returns this database's copy of the record, and adopts the feature level at which it was written.
     pub async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let record = transaction.data_center_record().await?;
-                if record.is_some() {
-                    transaction.check_binding().await?;
-                }
-                Ok((transaction, record))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let record = transaction.data_center_record().await?;
+            if record.is_some() {
+                transaction.check_binding().await?;
+            }
+            Ok(record)
         })
         .await
     }
@@ -60,26 +58,19 @@ impl Database {
                 "INSERT INTO tim_data_center (id, record) VALUES (1, ?) ON CONFLICT DO NOTHING",
             ),
         };
-        self.transact(Access::Write, &move |transaction| {
-            Box::pin(async move {
-                let values = std::iter::once(wanted).chain(expected);
-                let values = values.map(|bytes| bytes.to_vec().into()).collect();
-                transaction.run(summary(operation, TABLE), text, values).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let values = std::iter::once(wanted).chain(expected);
+            let values = values.map(|bytes| bytes.to_vec().into()).collect();
+            transaction.run(summary(operation, TABLE), text, values).await?;
+            Ok(())
         })
         .await
     }
 
     /// Returns whether the database holds any account or conversation.
     pub async fn holds_data(&self) -> Result<bool, StoreError> {
-        self.transact(Access::Read, &|transaction| {
-            Box::pin(async move {
-                let found = transaction.has_ids().await?;
-                Ok((transaction, found))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.has_ids().await)
+            .await
     }
 }
 

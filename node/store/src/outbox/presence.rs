@@ -58,24 +58,18 @@ impl Database {
             .iter()
             .map(|(account, epoch)| self.told(account, *epoch, online, recipients, at_ns))
             .collect::<Result<_, _>>()?;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let news = transaction.put_presence(told, online).await?;
-                Ok((transaction, news))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.put_presence(told, online).await
         })
         .await
     }
 
     /// Returns the markers of the accounts that were last reported as online, oldest first, starting after `after`.
     pub async fn held_for_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let held = transaction
-                    .events_of(HELD_FOR_ONLINE, after.map(Event::position), limit)
-                    .await?;
-                Ok((transaction, held))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .events_of(HELD_FOR_ONLINE, after.map(Event::position), limit)
+                .await
         })
         .await
     }

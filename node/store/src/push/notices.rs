@@ -137,22 +137,19 @@ impl Database {
         now_ms: i64,
         limit: usize,
     ) -> Result<Vec<QueuedNotice>, StoreError> {
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let mut values: Vec<Value> = vec![TARGET.into(), until_ms.saturating_mul(1_000_000).into()];
-                let served = transaction.and_served(&mut values).await?;
-                let text = format!(
-                    "SELECT slot, event, sealed, version FROM tim_outbox WHERE target = ? AND sent = 0 \
-                     AND made_ns <= ?{served} ORDER BY made_ns, event LIMIT {limit}"
-                );
-                transaction.order_by_index().await?;
-                let rows = transaction
-                    .rows(summary("SELECT", OUTBOX.name), &text, values)
-                    .await?;
-                let notices: Result<Vec<_>, _> =
-                    rows.iter().map(|row| self.queued_notice(row, now_ms)).collect();
-                Ok((transaction, notices.map_err(|error| self.error(error))?))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let mut values: Vec<Value> = vec![TARGET.into(), until_ms.saturating_mul(1_000_000).into()];
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT slot, event, sealed, version FROM tim_outbox WHERE target = ? AND sent = 0 \
+                 AND made_ns <= ?{served} ORDER BY made_ns, event LIMIT {limit}"
+            );
+            transaction.order_by_index().await?;
+            let rows = transaction
+                .rows(summary("SELECT", OUTBOX.name), &text, values)
+                .await?;
+            let notices: Result<Vec<_>, _> = rows.iter().map(|row| self.queued_notice(row, now_ms)).collect();
+            notices.map_err(|error| self.error(error))
         })
         .await
     }
@@ -165,13 +162,11 @@ impl Database {
         queued_ms: i64,
         now_ms: i64,
     ) -> Result<bool, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.settle_notices(notices, queued_ms, now_ms).await?;
-                let mut slots = notices.iter().map(|(queued, _)| queued.slot);
-                let is_complete = slots.all(|slot| transaction.writable_fence(slot).is_some());
-                Ok((transaction, is_complete))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.settle_notices(notices, queued_ms, now_ms).await?;
+            let mut slots = notices.iter().map(|(queued, _)| queued.slot);
+            let is_complete = slots.all(|slot| transaction.writable_fence(slot).is_some());
+            Ok(is_complete)
         })
         .await
     }
@@ -187,8 +182,7 @@ impl Database {
             keys: [self.keys().conversation(room)],
         });
         let wanted = &wanted.collect::<Vec<_>>();
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
+        self.transact(Access::Read, async |transaction| {
                 let query = |transaction: &Transaction, keys| {
                     let engine = transaction.engine();
                     Query::over(keys, summary("SELECT", ROOM_MEMBER.name), || {
@@ -209,9 +203,8 @@ impl Database {
                         members.push(member.account);
                     }
                 }
-                Ok((transaction, found))
+                Ok(found)
             })
-        })
         .await
     }
 

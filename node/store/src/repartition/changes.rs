@@ -35,11 +35,8 @@ impl Move<'_> {
         }
         self.announce_copy(&fence).await?;
         let (records, batches) = source
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let changed = transaction.changed_rows(self.range()).await?;
-                    Ok((transaction, changed))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.changed_rows(self.range()).await
             })
             .await?;
         if records.is_empty() {
@@ -56,18 +53,15 @@ impl Move<'_> {
     /// Removes the records whose version is still the one that was copied, and counts the remaining ones.
     async fn remove_records(&self, records: &[Row]) -> Result<u64, StoreError> {
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = transaction.hold_at(self.plan.from).await?;
-                    let fence = self.checked_source(fence)?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, 0));
-                    }
-                    self.check_marked(&fence)?;
-                    transaction.delete_unchanged(&CHANGE, records).await?;
-                    let left = transaction.changes_left(self.range()).await?;
-                    Ok((transaction, left))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = transaction.hold_at(self.plan.from).await?;
+                let fence = self.checked_source(fence)?;
+                if self.has_moved(&fence) {
+                    return Ok(0);
+                }
+                self.check_marked(&fence)?;
+                transaction.delete_unchanged(&CHANGE, records).await?;
+                transaction.changes_left(self.range()).await
             })
             .await
     }

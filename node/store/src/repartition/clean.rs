@@ -22,17 +22,15 @@ impl Move<'_> {
             self.release_retained_rows().await?;
         }
         source
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = transaction.hold_at(self.plan.from).await?;
-                    let fence = self.checked_source(fence)?;
-                    if !self.has_moved(&fence) || fence.copying {
-                        return Err(refuse(source.name(), "the source has not moved the range"));
-                    }
-                    transaction.check_known_schema(self.range()).await?;
-                    let finished = transaction.delete_range(self.range()).await?;
-                    Ok((transaction, Done::Cleaned { finished }))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = transaction.hold_at(self.plan.from).await?;
+                let fence = self.checked_source(fence)?;
+                if !self.has_moved(&fence) || fence.copying {
+                    return Err(refuse(source.name(), "the source has not moved the range"));
+                }
+                transaction.check_known_schema(self.range()).await?;
+                let finished = transaction.delete_range(self.range()).await?;
+                Ok(Done::Cleaned { finished })
             })
             .await
     }
@@ -49,15 +47,13 @@ impl Move<'_> {
             return Err(refuse(&self.plan.source, "the rows are retained for a rollback"));
         }
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let mut fence = self.raised_source(&mut transaction).await?;
-                    if self.has_moved(&fence) {
-                        fence.copying = false;
-                        transaction.write_fence(&fence).await?;
-                    }
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Write, async |transaction| {
+                let mut fence = self.raised_source(transaction).await?;
+                if self.has_moved(&fence) {
+                    fence.copying = false;
+                    transaction.write_fence(&fence).await?;
+                }
+                Ok(())
             })
             .await
     }
@@ -75,21 +71,19 @@ impl Move<'_> {
         let target = self.target()?;
         self.announce_term(target).await?;
         target
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = transaction.raise_at(self.plan.from).await?;
-                    let Some(fence) = fence.filter(|fence| self.is_incoming(fence)) else {
-                        return Ok((transaction, Done::Cleaned { finished: true }));
-                    };
-                    self.check_term(target.name(), &fence)?;
-                    transaction.check_known_copies(&self.plan.operation.0).await?;
-                    let finished = transaction.delete_range(self.range()).await?;
-                    if finished {
-                        transaction.forget_checkpoints(&self.plan.operation.0).await?;
-                        transaction.delete_fence(fence.from).await?;
-                    }
-                    Ok((transaction, Done::Cleaned { finished }))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = transaction.raise_at(self.plan.from).await?;
+                let Some(fence) = fence.filter(|fence| self.is_incoming(fence)) else {
+                    return Ok(Done::Cleaned { finished: true });
+                };
+                self.check_term(target.name(), &fence)?;
+                transaction.check_known_copies(&self.plan.operation.0).await?;
+                let finished = transaction.delete_range(self.range()).await?;
+                if finished {
+                    transaction.forget_checkpoints(&self.plan.operation.0).await?;
+                    transaction.delete_fence(fence.from).await?;
+                }
+                Ok(Done::Cleaned { finished })
             })
             .await
     }
@@ -98,14 +92,12 @@ impl Move<'_> {
     async fn target_has_copy(&self) -> Result<bool, StoreError> {
         let found = self
             .target()?
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let is_bound =
-                        transaction.has_table("tim_binding").await? && transaction.check_binding().await?;
-                    let has_copy = is_bound
-                        && (transaction.all_fences().await?.iter()).any(|fence| self.is_incoming(fence));
-                    Ok((transaction, has_copy))
-                })
+            .transact(Access::Read, async |transaction| {
+                let is_bound =
+                    transaction.has_table("tim_binding").await? && transaction.check_binding().await?;
+                let has_copy =
+                    is_bound && (transaction.all_fences().await?.iter()).any(|fence| self.is_incoming(fence));
+                Ok(has_copy)
             })
             .await;
         match found {
@@ -124,13 +116,12 @@ impl Move<'_> {
         let source = self.source()?;
         loop {
             let finished = source
-                .transact(Access::Write, &move |mut transaction| {
-                    Box::pin(async move {
-                        let fence = transaction.hold_at(self.plan.from).await?;
-                        let finished = fence.is_none_or(|fence| fence.copying || fence.to < self.plan.until)
-                            || transaction.delete_some(&[&CHANGE], self.range()).await?;
-                        Ok((transaction, finished))
-                    })
+                .transact(Access::Write, async |transaction| {
+                    let fence = transaction.hold_at(self.plan.from).await?;
+                    Ok(
+                        fence.is_none_or(|fence| fence.copying || fence.to < self.plan.until)
+                            || transaction.delete_some(&[&CHANGE], self.range()).await?,
+                    )
                 })
                 .await?;
             if finished {

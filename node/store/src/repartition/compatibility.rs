@@ -35,12 +35,9 @@ impl Move<'_> {
     /// Checks the schema of one side and returns the backfills that have begun there.
     async fn check_database(&self, database: &Database) -> Result<Vec<Backfill>, StoreError> {
         database
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    transaction.check_known_schema(self.range()).await?;
-                    let backfills = transaction.backfills().await?;
-                    Ok((transaction, backfills))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.check_known_schema(self.range()).await?;
+                transaction.backfills().await
             })
             .await
     }

@@ -107,11 +107,8 @@ impl Move<'_> {
         behind: &Behind,
     ) -> Result<Piece, StoreError> {
         database
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let piece = transaction.read_piece(table, self.range(), behind).await?;
-                    Ok((transaction, piece))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.read_piece(table, self.range(), behind).await
             })
             .await
     }
@@ -123,19 +120,17 @@ impl Move<'_> {
         checkpoint: Option<(&'static Table, &Checkpoint)>,
     ) -> Result<(), StoreError> {
         self.target()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    self.hold_target(&mut transaction).await?;
-                    for (table, rows) in batches {
-                        transaction.upsert_quietly(table, rows.clone()).await?;
-                    }
-                    if let Some((table, checkpoint)) = checkpoint {
-                        transaction
-                            .write_checkpoint(&self.plan.operation.0, table, checkpoint)
-                            .await?;
-                    }
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Write, async |transaction| {
+                self.hold_target(transaction).await?;
+                for (table, rows) in batches {
+                    transaction.upsert_quietly(table, rows.clone()).await?;
+                }
+                if let Some((table, checkpoint)) = checkpoint {
+                    transaction
+                        .write_checkpoint(&self.plan.operation.0, table, checkpoint)
+                        .await?;
+                }
+                Ok(())
             })
             .await
     }
@@ -159,11 +154,8 @@ impl Move<'_> {
 
     pub(super) async fn checkpoints(&self) -> Result<Vec<(i16, Checkpoint)>, StoreError> {
         self.target()?
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let checkpoints = transaction.checkpoints(&self.plan.operation.0).await?;
-                    Ok((transaction, checkpoints))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.checkpoints(&self.plan.operation.0).await
             })
             .await
     }

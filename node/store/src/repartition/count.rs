@@ -35,12 +35,10 @@ impl Store {
         let mut total = Estimate::default();
         for table in MOVING {
             let (rows, row_bytes) = database
-                .transact(Access::Read, &move |transaction| {
-                    Box::pin(async move {
-                        let rows = transaction.estimate(table, range).await?;
-                        let row_bytes = transaction.mean_row_bytes(table, range).await?;
-                        Ok((transaction, (rows, row_bytes)))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    let rows = transaction.estimate(table, range).await?;
+                    let row_bytes = transaction.mean_row_bytes(table, range).await?;
+                    Ok((rows, row_bytes))
                 })
                 .await?;
             total.rows += rows;

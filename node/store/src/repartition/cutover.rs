@@ -13,31 +13,29 @@ impl Move<'_> {
     /// `open` → `closing(attempt)`.
     pub(super) async fn close(&self, attempt: u64) -> Result<Done, StoreError> {
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = self.raised_source(&mut transaction).await?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, Done::Ok));
-                    }
-                    if self.is_window_closed(&fence) {
-                        return Ok((transaction, Done::WindowClosed));
-                    }
-                    self.check_marked(&fence)?;
-                    // Another node or a later step has aborted this attempt. Its `Move` step will fail, and the next
-                    // attempt has a new number.
-                    if attempt < fence.closings {
-                        return Ok((transaction, Done::Ok));
-                    }
-                    let state = FenceState::Closing(attempt);
-                    let closing = Fence {
-                        state,
-                        closings: attempt,
-                        term: self.term,
-                        ..fence
-                    };
-                    transaction.write_fence(&closing).await?;
-                    Ok((transaction, Done::Ok))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = self.raised_source(transaction).await?;
+                if self.has_moved(&fence) {
+                    return Ok(Done::Ok);
+                }
+                if self.is_window_closed(&fence) {
+                    return Ok(Done::WindowClosed);
+                }
+                self.check_marked(&fence)?;
+                // Another node or a later step has aborted this attempt. Its `Move` step will fail, and the next
+                // attempt has a new number.
+                if attempt < fence.closings {
+                    return Ok(Done::Ok);
+                }
+                let state = FenceState::Closing(attempt);
+                let closing = Fence {
+                    state,
+                    closings: attempt,
+                    term: self.term,
+                    ..fence
+                };
+                transaction.write_fence(&closing).await?;
+                Ok(Done::Ok)
             })
             .await
     }
@@ -45,21 +43,19 @@ impl Move<'_> {
     /// `closing(attempt)` → `moved`, if nothing is left to copy.
     pub(super) async fn move_source(&self, attempt: u64) -> Result<Done, StoreError> {
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = self.raised_source(&mut transaction).await?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, Done::Moved(true)));
-                    }
-                    let closing = fence.state == FenceState::Closing(attempt) && self.is_ours(&fence);
-                    if !closing || transaction.changes_left(self.range()).await? > 0 {
-                        return Ok((transaction, Done::Moved(false)));
-                    }
-                    // The fence is held exclusively, so no newer node can write to the range after this check.
-                    transaction.check_known_schema(self.range()).await?;
-                    self.write_moved(&mut transaction, fence).await?;
-                    Ok((transaction, Done::Moved(true)))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = self.raised_source(transaction).await?;
+                if self.has_moved(&fence) {
+                    return Ok(Done::Moved(true));
+                }
+                let closing = fence.state == FenceState::Closing(attempt) && self.is_ours(&fence);
+                if !closing || transaction.changes_left(self.range()).await? > 0 {
+                    return Ok(Done::Moved(false));
+                }
+                // The fence is held exclusively, so no newer node can write to the range after this check.
+                transaction.check_known_schema(self.range()).await?;
+                self.write_moved(transaction, fence).await?;
+                Ok(Done::Moved(true))
             })
             .await
     }
@@ -94,29 +90,27 @@ impl Move<'_> {
     /// `closing(attempt)` → `open`. Returns [`Done::Moved`] if the range has already moved.
     pub(super) async fn reopen(&self, attempt: u64) -> Result<Done, StoreError> {
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let fence = self.raised_source(&mut transaction).await?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, Done::Moved(true)));
-                    }
-                    if self.is_ours(&fence) {
-                        let state = match fence.state {
-                            FenceState::Closing(number) if number == attempt => FenceState::Open,
-                            other => other,
-                        };
-                        // Rejects a delayed `close` of this attempt.
-                        let closings = fence.closings.max(attempt + 1);
-                        let open = Fence {
-                            state,
-                            closings,
-                            term: self.term,
-                            ..fence
-                        };
-                        transaction.write_fence(&open).await?;
-                    }
-                    Ok((transaction, Done::Ok))
-                })
+            .transact(Access::Write, async |transaction| {
+                let fence = self.raised_source(transaction).await?;
+                if self.has_moved(&fence) {
+                    return Ok(Done::Moved(true));
+                }
+                if self.is_ours(&fence) {
+                    let state = match fence.state {
+                        FenceState::Closing(number) if number == attempt => FenceState::Open,
+                        other => other,
+                    };
+                    // Rejects a delayed `close` of this attempt.
+                    let closings = fence.closings.max(attempt + 1);
+                    let open = Fence {
+                        state,
+                        closings,
+                        term: self.term,
+                        ..fence
+                    };
+                    transaction.write_fence(&open).await?;
+                }
+                Ok(Done::Ok)
             })
             .await
     }
@@ -131,20 +125,18 @@ impl Database {
     /// Aborts a cutover that has blocked writes for too long. Any node may call it, so a failed coordinator cannot
     /// block them for good. Returns whether it aborted the attempt `number`.
     pub async fn reopen_closing(&self, slot: Slot, number: u64) -> Result<bool, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let fence = transaction.raise_at(slot).await?;
-                let Some(fence) = fence.filter(|fence| fence.state == FenceState::Closing(number)) else {
-                    return Ok((transaction, false));
-                };
-                let open = Fence {
-                    state: FenceState::Open,
-                    closings: number + 1,
-                    ..fence
-                };
-                transaction.write_fence(&open).await?;
-                Ok((transaction, true))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let fence = transaction.raise_at(slot).await?;
+            let Some(fence) = fence.filter(|fence| fence.state == FenceState::Closing(number)) else {
+                return Ok(false);
+            };
+            let open = Fence {
+                state: FenceState::Open,
+                closings: number + 1,
+                ..fence
+            };
+            transaction.write_fence(&open).await?;
+            Ok(true)
         })
         .await
     }

@@ -15,11 +15,9 @@ impl Move<'_> {
     /// Target: replaces the plan's fence and the one below it with a single fence.
     pub(super) async fn join(&self) -> Result<Done, StoreError> {
         self.target()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    self.join_fences(&mut transaction).await?;
-                    Ok((transaction, Done::Ok))
-                })
+            .transact(Access::Write, async |transaction| {
+                self.join_fences(transaction).await?;
+                Ok(Done::Ok)
             })
             .await
     }

@@ -14,22 +14,20 @@ impl Move<'_> {
         // A leftover record with a high version would hide later changes of its row.
         self.purge_changes().await?;
         self.source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let mut fence = self.raised_source(&mut transaction).await?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, Done::Ok));
-                    }
-                    self.check_source(&fence)?;
-                    if !fence.copying {
-                        fence.moving = Some(self.moving(&self.plan.target));
-                        fence.copying = true;
-                        fence.closings = 0;
-                    }
-                    fence.term = self.term;
-                    transaction.write_fence(&fence).await?;
-                    Ok((transaction, Done::Ok))
-                })
+            .transact(Access::Write, async |transaction| {
+                let mut fence = self.raised_source(transaction).await?;
+                if self.has_moved(&fence) {
+                    return Ok(Done::Ok);
+                }
+                self.check_source(&fence)?;
+                if !fence.copying {
+                    fence.moving = Some(self.moving(&self.plan.target));
+                    fence.copying = true;
+                    fence.closings = 0;
+                }
+                fence.term = self.term;
+                transaction.write_fence(&fence).await?;
+                Ok(Done::Ok)
             })
             .await
     }
@@ -56,21 +54,19 @@ impl Move<'_> {
     pub(super) async fn unmark_source(&self) -> Result<Done, StoreError> {
         let done = self
             .source()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let Some(fence) = transaction.raise_at(self.plan.from).await? else {
-                        return Ok((transaction, Done::Ok));
-                    };
-                    self.check_term(&self.plan.source, &fence)?;
-                    if self.has_moved(&fence) {
-                        return Ok((transaction, Done::Moved(true)));
-                    }
-                    if self.is_incoming(&fence) {
-                        return Err(refuse(&self.plan.source, "the range is not open here yet"));
-                    }
-                    transaction.write_fence(&self.unmarked(fence)).await?;
-                    Ok((transaction, Done::Ok))
-                })
+            .transact(Access::Write, async |transaction| {
+                let Some(fence) = transaction.raise_at(self.plan.from).await? else {
+                    return Ok(Done::Ok);
+                };
+                self.check_term(&self.plan.source, &fence)?;
+                if self.has_moved(&fence) {
+                    return Ok(Done::Moved(true));
+                }
+                if self.is_incoming(&fence) {
+                    return Err(refuse(&self.plan.source, "the range is not open here yet"));
+                }
+                transaction.write_fence(&self.unmarked(fence)).await?;
+                Ok(Done::Ok)
             })
             .await?;
         if done == Done::Ok {

@@ -41,17 +41,15 @@ impl Move<'_> {
 impl Database {
     /// Opens the range of another database's `moved` fence. Returns whether it is open here afterwards.
     async fn take_over(&self, moved: &Fence) -> Result<bool, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let Some(fence) = transaction.raise_at(moved.from).await? else {
-                    return Ok((transaction, false));
-                };
-                let Some(opened) = opened(&fence, moved) else {
-                    return Ok((transaction, fence.is_serving() && fence.epoch >= moved.epoch));
-                };
-                transaction.write_fence(&opened).await?;
-                Ok((transaction, true))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let Some(fence) = transaction.raise_at(moved.from).await? else {
+                return Ok(false);
+            };
+            let Some(opened) = opened(&fence, moved) else {
+                return Ok(fence.is_serving() && fence.epoch >= moved.epoch);
+            };
+            transaction.write_fence(&opened).await?;
+            Ok(true)
         })
         .await
     }

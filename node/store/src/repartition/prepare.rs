@@ -20,11 +20,8 @@ impl Move<'_> {
         }
         target.prepare().await?;
         target
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let done = self.prepare_fence(&mut transaction).await?;
-                    Ok((transaction, done))
-                })
+            .transact(Access::Write, async |transaction| {
+                self.prepare_fence(transaction).await
             })
             .await
     }
@@ -32,17 +29,15 @@ impl Move<'_> {
     /// Fails if [`Self::prepare_target`] would find foreign data. Changes nothing.
     pub(super) async fn check_target_empty(&self) -> Result<(), StoreError> {
         self.target()?
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let fences = self.overlapping(&transaction).await?;
-                    let mut foreign = fences.iter().filter(|fence| !self.is_ours(fence));
-                    foreign.try_for_each(|fence| self.check_replaceable(fence))?;
-                    let is_copy = |fence: &Fence| self.is_ours(fence) || fence.state == FenceState::Incoming;
-                    if !fences.iter().any(is_copy) {
-                        self.check_no_rows(&transaction).await?;
-                    }
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Read, async |transaction| {
+                let fences = self.overlapping(transaction).await?;
+                let mut foreign = fences.iter().filter(|fence| !self.is_ours(fence));
+                foreign.try_for_each(|fence| self.check_replaceable(fence))?;
+                let is_copy = |fence: &Fence| self.is_ours(fence) || fence.state == FenceState::Incoming;
+                if !fences.iter().any(is_copy) {
+                    self.check_no_rows(transaction).await?;
+                }
+                Ok(())
             })
             .await
     }

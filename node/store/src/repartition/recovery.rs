@@ -207,14 +207,12 @@ impl Database {
                 return Ok(());
             }
             for from in fences.into_iter().map(|fence| fence.from) {
-                self.transact(Access::Write, &move |mut transaction| {
-                    Box::pin(async move {
-                        let fence = transaction.raise_at(from).await?;
-                        if let Some(fence) = fence.filter(|fence| fence.term < term) {
-                            transaction.write_fence(&Fence { term, ..fence }).await?;
-                        }
-                        Ok((transaction, ()))
-                    })
+                self.transact(Access::Write, async |transaction| {
+                    let fence = transaction.raise_at(from).await?;
+                    if let Some(fence) = fence.filter(|fence| fence.term < term) {
+                        transaction.write_fence(&Fence { term, ..fence }).await?;
+                    }
+                    Ok(())
                 })
                 .await?;
             }

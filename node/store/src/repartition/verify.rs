@@ -170,15 +170,12 @@ impl Move<'_> {
             "source and target differ; repairing the target"
         );
         self.target()?
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    self.hold_target(&mut transaction).await?;
-                    transaction.delete_unchanged(table, &comparison.to_delete).await?;
-                    transaction
-                        .upsert_quietly(table, comparison.to_write.clone())
-                        .await?;
-                    Ok((transaction, ()))
-                })
+            .transact(Access::Write, async |transaction| {
+                self.hold_target(transaction).await?;
+                transaction.delete_unchanged(table, &comparison.to_delete).await?;
+                transaction
+                    .upsert_quietly(table, comparison.to_write.clone())
+                    .await
             })
             .await
     }

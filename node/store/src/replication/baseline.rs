@@ -69,14 +69,11 @@ impl Database {
         conversation: &ConversationId,
         after: Option<[u8; 16]>,
     ) -> Result<RegisterPage, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let page = transaction.registers(conversation, after).await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.registers(conversation, after).await
         })
         .await
     }
@@ -88,14 +85,11 @@ impl Database {
         conversation: &ConversationId,
         after: Option<&BaselineCursor>,
     ) -> Result<BaselinePage, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let page = transaction.baseline(conversation, after).await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.baseline(conversation, after).await
         })
         .await
     }

@@ -58,11 +58,8 @@ impl Database {
         &self,
         cursors: &[(CursorId, Epoch)],
     ) -> Result<Vec<Admitted<Option<CursorPosition>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let positions = transaction.cursor_positions(cursors).await?;
-                Ok((transaction, positions))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.cursor_positions(cursors).await
         })
         .await
     }
@@ -76,11 +73,8 @@ impl Database {
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
         // The scans take no locks. Their results stay valid, because logs only grow and cursors only advance.
         let translated = self
-            .transact(Access::Read, &move |mut transaction| {
-                Box::pin(async move {
-                    let translated = transaction.translate_cursors(cursors).await?;
-                    Ok((transaction, translated))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction.translate_cursors(cursors).await
             })
             .await?;
         let (mut indexes, mut advances) = (Vec::new(), Vec::new());

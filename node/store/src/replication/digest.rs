@@ -73,18 +73,15 @@ impl Database {
             Kind::Conversations | Kind::Registers | Kind::Cursors => &REPLICA,
             Kind::MemberStates => &MEMBER_STATE,
         };
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let range = transaction.admit_range(from, until, epoch).await?;
-                let mut range = transaction.first_slots(table, range, limit).await?;
-                if kind == Kind::Registers {
-                    range = transaction.first_slots(&ROOM_MEMBER, range, limit).await?;
-                } else if kind == Kind::Cursors {
-                    range = transaction.first_slots(&MEMBER, range, limit).await?;
-                }
-                let page = transaction.digests(kind, range).await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let range = transaction.admit_range(from, until, epoch).await?;
+            let mut range = transaction.first_slots(table, range, limit).await?;
+            if kind == Kind::Registers {
+                range = transaction.first_slots(&ROOM_MEMBER, range, limit).await?;
+            } else if kind == Kind::Cursors {
+                range = transaction.first_slots(&MEMBER, range, limit).await?;
+            }
+            transaction.digests(kind, range).await
         })
         .await
     }
@@ -99,20 +96,18 @@ impl Database {
         let Some(first) = awaited.first() else {
             return Ok(0);
         };
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let range = transaction
-                    .admit_range(first.slot, Slot(SLOT_COUNT), epoch)
-                    .await?;
-                let mut count = 0;
-                for digest in awaited.iter().take_while(|digest| digest.slot < range.until) {
-                    if !transaction.has_arrived(kind, digest).await? {
-                        break;
-                    }
-                    count += 1;
+        self.transact(Access::Read, async |transaction| {
+            let range = transaction
+                .admit_range(first.slot, Slot(SLOT_COUNT), epoch)
+                .await?;
+            let mut count = 0;
+            for digest in awaited.iter().take_while(|digest| digest.slot < range.until) {
+                if !transaction.has_arrived(kind, digest).await? {
+                    break;
                 }
-                Ok((transaction, count))
-            })
+                count += 1;
+            }
+            Ok(count)
         })
         .await
     }

@@ -83,11 +83,8 @@ impl Database {
         ranges: &[(LogRange, Epoch)],
         max_bytes: usize,
     ) -> Result<Vec<Page>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let pages = transaction.read_logs(ranges, max_bytes).await?;
-                Ok((transaction, pages))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.read_logs(ranges, max_bytes).await
         })
         .await
     }
@@ -97,11 +94,8 @@ impl Database {
         &self,
         wanted: &[((ConversationId, Vec<EventRef>), Epoch)],
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let present = transaction.has_events(wanted).await?;
-                Ok((transaction, present))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.has_events(wanted).await
         })
         .await
     }

@@ -109,11 +109,8 @@ impl Database {
         &self,
         conversations: &[(ConversationId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SignedLog>>>, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let logs = transaction.signed_logs(conversations).await?;
-                Ok((transaction, logs))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.signed_logs(conversations).await
         })
         .await
     }

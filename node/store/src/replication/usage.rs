@@ -104,11 +104,8 @@ impl UsageChanges {
 impl Database {
     /// Reads the usage of whole slots from `from` on, but none beyond the partition. A damaged row has no payer.
     pub async fn remote_usage(&self, epoch: Epoch, from: Slot) -> Result<UsagePage, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let page = transaction.remote_usage(epoch, from).await?;
-                Ok((transaction, page))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.remote_usage(epoch, from).await
         })
         .await
     }
@@ -117,15 +114,13 @@ impl Database {
     pub async fn charges(&self, epoch: Epoch, records: &[RemoteRecord]) -> Result<Vec<u64>, StoreError> {
         let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
         let keys = &Vec::from_iter(records.iter().map(|record| self.record_key(record).cells()));
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_all(slots, epoch, Access::Read).await?;
-                let rows = transaction.read_by_key(&REMOTE_USAGE, keys, "").await?;
-                let bytes = |row: &Row| (row[..BYTES].to_vec(), row[BYTES].as_number().unsigned_abs());
-                let found: BTreeMap<Row, u64> = rows.iter().map(bytes).collect();
-                let charges = keys.iter().map(|key| found.get(key).copied().unwrap_or(0));
-                Ok((transaction, charges.collect::<Vec<u64>>()))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_all(slots, epoch, Access::Read).await?;
+            let rows = transaction.read_by_key(&REMOTE_USAGE, keys, "").await?;
+            let bytes = |row: &Row| (row[..BYTES].to_vec(), row[BYTES].as_number().unsigned_abs());
+            let found: BTreeMap<Row, u64> = rows.iter().map(bytes).collect();
+            let charges = keys.iter().map(|key| found.get(key).copied().unwrap_or(0));
+            Ok(charges.collect::<Vec<u64>>())
         })
         .await
     }
@@ -139,14 +134,12 @@ impl Database {
         bytes: u64,
     ) -> Result<(), StoreError> {
         let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_all(slots, epoch, Access::Write).await?;
-                let charge = |record| (self.record_key(record), (Some(payer), signed(bytes)));
-                let charges = records.iter().map(charge).collect();
-                transaction.write_usage_rows(charges, |_, new| new).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_all(slots, epoch, Access::Write).await?;
+            let charge = |record| (self.record_key(record), (Some(payer), signed(bytes)));
+            let charges = records.iter().map(charge).collect();
+            transaction.write_usage_rows(charges, |_, new| new).await?;
+            Ok(())
         })
         .await
     }
@@ -160,20 +153,18 @@ impl Database {
         let text = "SELECT r.conversation, r.sealed, r.version FROM tim_replica r WHERE r.slot >= ? AND r.slot < ? \
             AND (SELECT u.bytes FROM tim_remote_usage u WHERE u.slot = r.slot AND u.subject = r.conversation \
             AND u.item = ?) IS NULL ORDER BY r.slot";
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                let range = transaction.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
-                let range = transaction.first_slots(&REPLICA, range, PAGE_ROWS).await?;
-                let mut values = range.values();
-                values.push(COUNTED.to_vec().into());
-                let what = summary("SELECT", REPLICA.name);
-                let rows = transaction.rows(what, text, values).await?;
-                let stored = rows
-                    .iter()
-                    .filter_map(|row| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok());
-                let ids: Vec<ConversationId> = stored.map(|stored| stored.conversation).collect();
-                Ok((transaction, (ids, range.until)))
-            })
+        self.transact(Access::Read, async |transaction| {
+            let range = transaction.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
+            let range = transaction.first_slots(&REPLICA, range, PAGE_ROWS).await?;
+            let mut values = range.values();
+            values.push(COUNTED.to_vec().into());
+            let what = summary("SELECT", REPLICA.name);
+            let rows = transaction.rows(what, text, values).await?;
+            let stored = rows
+                .iter()
+                .filter_map(|row| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok());
+            let ids: Vec<ConversationId> = stored.map(|stored| stored.conversation).collect();
+            Ok((ids, range.until))
         })
         .await
     }
@@ -187,16 +178,11 @@ impl Database {
         hosted: &[Address],
         after: Option<[u8; 16]>,
     ) -> Result<Option<[u8; 16]>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Write)
-                    .await?;
-                let next = transaction
-                    .count_older_events(conversation, hosted, after)
-                    .await?;
-                Ok((transaction, next))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            transaction.count_older_events(conversation, hosted, after).await
         })
         .await
     }

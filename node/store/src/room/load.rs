@@ -71,13 +71,10 @@ impl Database {
         let mut behind: Option<RowKey> = None;
         loop {
             let page = self
-                .transact(Access::Read, &move |mut transaction| {
-                    Box::pin(async move {
-                        let page = transaction
-                            .room_page(conversation, epoch, standings, behind)
-                            .await?;
-                        Ok((transaction, page))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    transaction
+                        .room_page(conversation, epoch, standings, behind)
+                        .await
                 })
                 .await?;
             let is_last = page.len() < PAGE_ROWS;
@@ -96,14 +93,11 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<QuietRuns, StoreError> {
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let runs = transaction.quiet_runs(conversation, Some(account)).await?;
-                Ok((transaction, runs))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.quiet_runs(conversation, Some(account)).await
         })
         .await
     }
@@ -113,11 +107,8 @@ impl Database {
         &self,
         queries: &[StandingQuery],
     ) -> Result<Vec<Admitted<Option<RoomMember>>>, StoreError> {
-        self.transact(Access::Read, &|mut transaction| {
-            Box::pin(async move {
-                let found = transaction.standings(queries).await?;
-                Ok((transaction, found))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.standings(queries).await
         })
         .await
     }

@@ -48,26 +48,24 @@ impl Database {
 
     /// Returns `None` if the scan is at its start and `may_start` is false.
     async fn try_batch(&self, generation: u32, may_start: bool) -> Result<Option<RotationStep>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                if transaction.is_being_repartitioned().await? {
-                    return Ok((transaction, Some(RotationStep::Paused)));
-                }
-                // In a deadlock with chat, the batch gives up first.
-                transaction.limit_raise().await?;
-                let (active, position) = transaction.lock_scan_position().await?;
-                if active != i64::from(generation) {
-                    return Ok((transaction, Some(RotationStep::Switched)));
-                }
-                // A database that holds no range has no fence to read it from.
-                transaction.active_key = generation;
-                let start = encrypted_tables().next().filter(|_| may_start);
-                let step = match position.or(start.map(|table| (table, Behind(None)))) {
-                    Some(position) => Some(transaction.reencrypt_from(position).await?),
-                    None => None,
-                };
-                Ok((transaction, step))
-            })
+        self.transact(Access::Write, async |transaction| {
+            if transaction.is_being_repartitioned().await? {
+                return Ok(Some(RotationStep::Paused));
+            }
+            // In a deadlock with chat, the batch gives up first.
+            transaction.limit_raise().await?;
+            let (active, position) = transaction.lock_scan_position().await?;
+            if active != i64::from(generation) {
+                return Ok(Some(RotationStep::Switched));
+            }
+            // A database that holds no range has no fence to read it from.
+            transaction.active_key = generation;
+            let start = encrypted_tables().next().filter(|_| may_start);
+            let step = match position.or(start.map(|table| (table, Behind(None)))) {
+                Some(position) => Some(transaction.reencrypt_from(position).await?),
+                None => None,
+            };
+            Ok(step)
         })
         .await
     }

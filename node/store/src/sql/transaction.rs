@@ -336,9 +336,34 @@ impl Transaction {
     }
 }
 
-/// The body of a transaction. Each retry calls it with a new one.
-pub(crate) type Work<'a, T> =
-    dyn Fn(Transaction) -> BoxFuture<'a, Result<(Transaction, T), StoreError>> + Sync + 'a;
+/// An async closure whose future is `Send`, which a bound on [`AsyncFnOnce`] cannot express.
+pub(crate) trait SendBody<'t, T>: FnOnce(&'t mut Transaction) -> Self::Future {
+    type Future: Future<Output = Result<T, StoreError>> + Send;
+}
+
+impl<'t, T, B, F> SendBody<'t, T> for B
+where
+    B: FnOnce(&'t mut Transaction) -> F,
+    F: Future<Output = Result<T, StoreError>> + Send,
+{
+    type Future = F;
+}
+
+/// The body of a transaction with its type erased, so that the retry loop is not compiled once per body.
+trait Work<T>: Send + Sync {
+    fn run<'t>(&'t self, transaction: &'t mut Transaction) -> BoxFuture<'t, Result<T, StoreError>>
+    where
+        T: 't;
+}
+
+impl<T, B: for<'t> SendBody<'t, T> + Copy + Send + Sync> Work<T> for B {
+    fn run<'t>(&'t self, transaction: &'t mut Transaction) -> BoxFuture<'t, Result<T, StoreError>>
+    where
+        T: 't,
+    {
+        Box::pin((*self)(transaction))
+    }
+}
 
 impl Database {
     /// Begins a transaction. On SQLite, a writer locks the file from its first statement on, and a reader sees one
@@ -388,16 +413,27 @@ impl Database {
         }
     }
 
-    /// Runs `work` in a transaction and commits it. Retries after contention, or if the connection broke before the
-    /// commit.
-    pub(crate) async fn transact<'a, T: Send>(
+    /// Runs `body` in a transaction and commits it. An error of `body`, or dropping the future, rolls back.
+    ///
+    /// It retries after contention, or if the connection broke before the commit. Each attempt runs a copy of `body`, which
+    /// therefore can only borrow what it captures.
+    pub(crate) fn transact<'a, T: Send + 'a, B>(
         &'a self,
         access: Access,
-        work: &Work<'a, T>,
-    ) -> Result<T, StoreError> {
+        body: B,
+    ) -> BoxFuture<'a, Result<T, StoreError>>
+    where
+        // Lets the compiler infer the closure's signature.
+        B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
+        B: for<'t> SendBody<'t, T> + Copy + Send + Sync + 'a,
+    {
+        Box::pin(self.retry(access, Box::new(body)))
+    }
+
+    async fn retry<T>(&self, access: Access, work: Box<dyn Work<T> + '_>) -> Result<T, StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
-            let error = match self.attempt(access, work).await {
+            let error = match self.attempt(access, &*work).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
@@ -405,12 +441,12 @@ impl Database {
         }
     }
 
-    async fn attempt<'a, T: Send>(&'a self, access: Access, work: &Work<'a, T>) -> Result<T, StoreError> {
-        let transaction = self.begin(access).await?;
+    async fn attempt<T>(&self, access: Access, work: &dyn Work<T>) -> Result<T, StoreError> {
+        let mut transaction = self.begin(access).await?;
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
         let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
-        // On an error, `work` drops the transaction, which rolls it back before the connection is reused.
-        let (transaction, value) = work(transaction).await?;
+        // An error drops the transaction, which rolls it back before the connection is reused.
+        let value = work.run(&mut transaction).await?;
         if unknown_keys() != unknown_before {
             Box::pin(transaction.rule_out_missing_key(keys_before)).await?;
         }

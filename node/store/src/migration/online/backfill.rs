@@ -90,11 +90,8 @@ impl Runner<'_> {
         let started = Instant::now();
         let (outcome, updated) = self
             .database
-            .transact(Access::Write, &move |mut transaction| {
-                Box::pin(async move {
-                    let result = self.run_batch(&mut transaction, batch).await?;
-                    Ok((transaction, result))
-                })
+            .transact(Access::Write, async |transaction| {
+                self.run_batch(transaction, batch).await
             })
             .await?;
         if updated > 0 {

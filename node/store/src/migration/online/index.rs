@@ -124,18 +124,16 @@ impl Runner<'_> {
     /// Claims the lease and returns the state of the index. Marks the step as done if the index is as wanted.
     async fn poll(&self, index: &Index<'_>) -> Result<(Option<Outcome>, State), StoreError> {
         self.database
-            .transact(Access::Write, &move |transaction| {
-                Box::pin(async move {
-                    let instead = self.claim(&transaction).await?;
-                    let state = match self.is_busy(&transaction, index).await? {
-                        true => State::Busy,
-                        false => self.state(&transaction, index).await?,
-                    };
-                    if index.next(&state).is_none() {
-                        transaction.mark_done(self.step).await?;
-                    }
-                    Ok((transaction, (instead, state)))
-                })
+            .transact(Access::Write, async |transaction| {
+                let instead = self.claim(transaction).await?;
+                let state = match self.is_busy(transaction, index).await? {
+                    true => State::Busy,
+                    false => self.state(transaction, index).await?,
+                };
+                if index.next(&state).is_none() {
+                    transaction.mark_done(self.step).await?;
+                }
+                Ok((instead, state))
             })
             .await
     }

@@ -35,11 +35,8 @@ impl Database {
         if !step.applies_to(self.engine()) {
             return Ok(true);
         }
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let done = transaction.has_table(TABLE).await? && transaction.is_done(step).await?;
-                Ok((transaction, done))
-            })
+        self.transact(Access::Read, async |transaction| {
+            Ok(transaction.has_table(TABLE).await? && transaction.is_done(step).await?)
         })
         .await
     }
@@ -61,19 +58,17 @@ impl Runner<'_> {
             "{insert} INTO {TABLE} (name, runner, lease_until_ms, done) VALUES (?, 0, 0, 0){suffix}"
         );
         self.database
-            .transact(Access::Write, &move |transaction| {
-                Box::pin(async move {
-                    if !transaction.has_table(TABLE).await? {
-                        // Two concurrent `CREATE TABLE IF NOT EXISTS` can conflict on PostgreSQL.
-                        if transaction.engine() == Engine::Postgres {
-                            transaction.lock_migrations().await?;
-                        }
-                        transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
+            .transact(Access::Write, async |transaction| {
+                if !transaction.has_table(TABLE).await? {
+                    // Two concurrent `CREATE TABLE IF NOT EXISTS` can conflict on PostgreSQL.
+                    if transaction.engine() == Engine::Postgres {
+                        transaction.lock_migrations().await?;
                     }
-                    let values = vec![self.step.name.into()];
-                    transaction.run(summary("INSERT", TABLE), insert, values).await?;
-                    Ok((transaction, ()))
-                })
+                    transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
+                }
+                let values = vec![self.step.name.into()];
+                transaction.run(summary("INSERT", TABLE), insert, values).await?;
+                Ok(())
             })
             .await
     }

@@ -43,22 +43,20 @@ impl Database {
         cursors: &[KeyedCursor],
     ) -> Result<Vec<Subject>, StoreError> {
         let slots = &Vec::from_iter(cursors.iter().map(|cursor| self.key_of(&cursor.conversation).0));
-        self.transact(Access::Read, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.admit_all(slots, epoch, Access::Read).await?;
-                let mut subjects = Vec::new();
-                for cursor in cursors {
-                    let account = Box::pin(transaction.account_of(cursor)).await?;
-                    subjects.extend(account.map(|account| {
-                        Subject::Cursor(CursorId {
-                            conversation: cursor.conversation,
-                            account,
-                            class: cursor.class,
-                        })
-                    }));
-                }
-                Ok((transaction, subjects))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.admit_all(slots, epoch, Access::Read).await?;
+            let mut subjects = Vec::new();
+            for cursor in cursors {
+                let account = Box::pin(transaction.account_of(cursor)).await?;
+                subjects.extend(account.map(|account| {
+                    Subject::Cursor(CursorId {
+                        conversation: cursor.conversation,
+                        account,
+                        class: cursor.class,
+                    })
+                }));
+            }
+            Ok(subjects)
         })
         .await
     }

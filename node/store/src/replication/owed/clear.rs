@@ -103,13 +103,9 @@ impl Database {
     async fn scan_owed(&self, peer: RowKey, kind: i16, change: &Change<'_>) -> Result<(), StoreError> {
         let mut after = (i64::MIN, Vec::new());
         loop {
-            let start = &after;
             let page = self
-                .transact(Access::Read, &move |transaction| {
-                    Box::pin(async move {
-                        let page = transaction.owed_keys(peer, kind, start).await?;
-                        Ok((transaction, page))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    transaction.owed_keys(peer, kind, &after).await
                 })
                 .await?;
             let Some((since_ns, last)) = page.last() else {
@@ -125,11 +121,8 @@ impl Database {
         if keys.is_empty() {
             return Ok(());
         }
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.change_owed(keys, change).await?;
-                Ok((transaction, ()))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction.change_owed(keys, change).await
         })
         .await
     }

@@ -65,11 +65,8 @@ impl Database {
     /// Lists owed rows in the ranges that this database serves. A damaged row is logged and left out.
     pub async fn owed(&self, query: OwedQuery<impl Into<OwedPeer>>) -> Result<Vec<Owed>, StoreError> {
         let query = query.generalise();
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let owed = transaction.list_owed(query).await?;
-                Ok((transaction, owed))
-            })
+        self.transact(Access::Read, async |transaction| {
+            transaction.list_owed(query).await
         })
         .await
     }
@@ -77,13 +74,8 @@ impl Database {
     /// Counts the rows that are owed to a peer.
     pub async fn backlog(&self, peer: impl Into<OwedPeer>) -> Result<Backlog, StoreError> {
         let peer = self.peer_key(peer);
-        self.transact(Access::Read, &move |transaction| {
-            Box::pin(async move {
-                let backlog = transaction.backlog(peer).await?;
-                Ok((transaction, backlog))
-            })
-        })
-        .await
+        self.transact(Access::Read, async |transaction| transaction.backlog(peer).await)
+            .await
     }
 
     fn listed_row(&self, peer: RowKey, row: &QueryResult) -> Result<Owed, StoreError> {

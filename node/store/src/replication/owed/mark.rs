@@ -106,21 +106,18 @@ impl Database {
         resend: Resend,
     ) -> Result<(), StoreError> {
         let peer: OwedPeer = peer.into();
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let slots: Vec<Slot> = subjects.iter().map(Subject::slot).collect();
-                transaction.take(&slots).await?;
-                let heads = transaction.heads_of(subjects).await?;
-                let mut marks = Marks::default();
-                for (subject, head) in subjects.iter().zip(heads) {
-                    if transaction.writable_fence(subject.slot()).is_some() {
-                        let first = if resend == Resend::Heads { head } else { Seq(0) };
-                        marks.add(self, subject, [(peer, first, head)])?;
-                    }
+        self.transact(Access::Write, async |transaction| {
+            let slots: Vec<Slot> = subjects.iter().map(Subject::slot).collect();
+            transaction.take(&slots).await?;
+            let heads = transaction.heads_of(subjects).await?;
+            let mut marks = Marks::default();
+            for (subject, head) in subjects.iter().zip(heads) {
+                if transaction.writable_fence(subject.slot()).is_some() {
+                    let first = if resend == Resend::Heads { head } else { Seq(0) };
+                    marks.add(self, subject, [(peer, first, head)])?;
                 }
-                transaction.write_marks(marks).await?;
-                Ok((transaction, ()))
-            })
+            }
+            transaction.write_marks(marks).await
         })
         .await
     }

@@ -33,24 +33,22 @@ impl Database {
         let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
         let now_ns = wall_ns();
         let advance = &move |row: &mut Row, index: usize| advance_routed(row, &routed[index].row, now_ns);
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction.change_owed(keys, advance).await?;
-                let mut marks = Marks::default();
-                for Routed { row, to } in routed {
-                    let subject = match &row.subject {
-                        Subject::Offer(conversation, _) => Subject::Conversation(*conversation),
-                        other => other.clone(),
-                    };
-                    if transaction.writable_fence(row.key.slot).is_some() {
-                        for (cluster, first, last) in to {
-                            marks.add(self, &subject, [(OwedPeer::Cluster(*cluster), *first, *last)])?;
-                        }
+        self.transact(Access::Write, async |transaction| {
+            transaction.change_owed(keys, advance).await?;
+            let mut marks = Marks::default();
+            for Routed { row, to } in routed {
+                let subject = match &row.subject {
+                    Subject::Offer(conversation, _) => Subject::Conversation(*conversation),
+                    other => other.clone(),
+                };
+                if transaction.writable_fence(row.key.slot).is_some() {
+                    for (cluster, first, last) in to {
+                        marks.add(self, &subject, [(OwedPeer::Cluster(*cluster), *first, *last)])?;
                     }
                 }
-                transaction.write_marks(marks).await?;
-                Ok((transaction, ()))
-            })
+            }
+            transaction.write_marks(marks).await?;
+            Ok(())
         })
         .await
     }
@@ -62,15 +60,10 @@ impl Database {
         let (mut clusters, mut after) = (Vec::new(), ROUTER);
         loop {
             let rows = self
-                .transact(Access::Read, &move |transaction| {
-                    Box::pin(async move {
-                        transaction.order_by_index().await?;
-                        let values = vec![after.to_vec().into()];
-                        let rows = transaction
-                            .rows(summary("SELECT", OWED.name), text, values)
-                            .await?;
-                        Ok((transaction, rows))
-                    })
+                .transact(Access::Read, async |transaction| {
+                    transaction.order_by_index().await?;
+                    let values = vec![after.to_vec().into()];
+                    transaction.rows(summary("SELECT", OWED.name), text, values).await
                 })
                 .await?;
             let Some(row) = rows.first() else {
@@ -103,17 +96,12 @@ impl Database {
             self.keys().conversation(conversation),
         );
         let rows = self
-            .transact(Access::Read, &move |mut transaction| {
-                Box::pin(async move {
-                    transaction
-                        .admit_one(&conversation.0, epoch, Access::Read)
-                        .await?;
-                    let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
-                    let rows = transaction
-                        .rows(summary("SELECT", OWED.name), text, values)
-                        .await?;
-                    Ok((transaction, rows))
-                })
+            .transact(Access::Read, async |transaction| {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
+                transaction.rows(summary("SELECT", OWED.name), text, values).await
             })
             .await?;
         rows.iter().map(|row| self.recipient(row)).collect()
@@ -122,19 +110,16 @@ impl Database {
     /// Counts the rows of all recipients, up to 100,000.
     pub async fn total_backlog(&self) -> Result<Backlog, StoreError> {
         let rows = self
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
-                    let mut values = Vec::new();
-                    let text = format!(
-                        "SELECT COUNT(*), MIN(since_ns) FROM (SELECT since_ns FROM tim_owed \
-                         WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
-                        transaction.and_served(&mut values).await?
-                    );
-                    let rows = transaction
-                        .rows(summary("SELECT", OWED.name), &text, values)
-                        .await?;
-                    Ok((transaction, rows))
-                })
+            .transact(Access::Read, async |transaction| {
+                let mut values = Vec::new();
+                let text = format!(
+                    "SELECT COUNT(*), MIN(since_ns) FROM (SELECT since_ns FROM tim_owed \
+                     WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
+                    transaction.and_served(&mut values).await?
+                );
+                transaction
+                    .rows(summary("SELECT", OWED.name), &text, values)
+                    .await
             })
             .await?;
         let Some(row) = rows.first() else {
@@ -156,18 +141,15 @@ impl Database {
         let slot = after.map_or(Slot(0), |id| placement::slot(&id.0)).0 as i32;
         let key = &after.map_or_else(Vec::new, |id| self.keys().conversation(&id).to_vec());
         let rows = self
-            .transact(Access::Read, &move |transaction| {
-                Box::pin(async move {
+            .transact(Access::Read, async |transaction| {
                     let mut values: Vec<Value> = vec![slot.into(), slot.into(), key.clone().into()];
                     let text = format!(
                         "SELECT conversation, sealed, version FROM tim_replica \
                          WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",
                         transaction.and_served(&mut values).await?
                     );
-                    let rows = transaction.rows(summary("SELECT", REPLICA.name), &text, values).await?;
-                    Ok((transaction, rows))
-                })
-            })
+                    transaction.rows(summary("SELECT", REPLICA.name), &text, values).await
+})
             .await?;
         let decode = |row: &QueryResult| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok();
         Ok(rows

@@ -77,13 +77,10 @@ impl Database {
             "INSERT INTO tim_copy (operation, table_code, slot, row_key, rows_copied, done) \
              VALUES (?, 0, 0, ?, ?, 0) {conflict}"
         );
-        self.transact(Access::Write, &move |transaction| {
-            Box::pin(async move {
-                let values = vec![OPERATION.into(), Vec::<u8>::new().into(), token.0.into()];
-                transaction.run(summary("INSERT", TABLE), text, values).await?;
-                let checkpoint = transaction.hold_copy(token).await?;
-                Ok((transaction, checkpoint))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let values = vec![OPERATION.into(), Vec::<u8>::new().into(), token.0.into()];
+            transaction.run(summary("INSERT", TABLE), text, values).await?;
+            transaction.hold_copy(token).await
         })
         .await?
         .ok_or_else(|| StoreError::Contention {

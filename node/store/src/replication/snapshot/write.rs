@@ -28,23 +28,21 @@ impl Database {
             .tables()
             .map(|(table, rows)| Ok((table, self.encrypt_rows(table, rows.iter())?)));
         let tables = &tables.collect::<Result<Vec<_>, StoreError>>()?;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let slots = tables.iter().flat_map(|(_, rows)| rows).map(|row| slot_of(row));
-                let slots: Vec<Slot> = slots.collect();
-                transaction.admit_all(&slots, epoch, Access::Write).await?;
-                if transaction.hold_copy(token).await?.is_none() {
-                    return Ok((transaction, false));
-                }
-                let complete = transaction.complete_conversations(tables).await?;
-                for (table, rows) in tables {
-                    let rows = rows.iter().filter(|row| !complete.contains(&row[..2]));
-                    let rows = rows.cloned().collect();
-                    transaction.upsert(table, rows).await?;
-                }
-                transaction.save_position(&page.next).await?;
-                Ok((transaction, true))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let slots = tables.iter().flat_map(|(_, rows)| rows).map(|row| slot_of(row));
+            let slots: Vec<Slot> = slots.collect();
+            transaction.admit_all(&slots, epoch, Access::Write).await?;
+            if transaction.hold_copy(token).await?.is_none() {
+                return Ok(false);
+            }
+            let complete = transaction.complete_conversations(tables).await?;
+            for (table, rows) in tables {
+                let rows = rows.iter().filter(|row| !complete.contains(&row[..2]));
+                let rows = rows.cloned().collect();
+                transaction.upsert(table, rows).await?;
+            }
+            transaction.save_position(&page.next).await?;
+            Ok(true)
         })
         .await
     }
@@ -57,17 +55,15 @@ impl Database {
         token: CopyToken,
         checkpoint: Checkpoint,
     ) -> Result<Option<Removal>, StoreError> {
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                transaction
-                    .admit_all(&[checkpoint.slot], epoch, Access::Write)
-                    .await?;
-                let removal = match transaction.hold_copy(token).await? {
-                    Some(_) => Some(transaction.discard_piece(checkpoint).await?),
-                    None => None,
-                };
-                Ok((transaction, removal))
-            })
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_all(&[checkpoint.slot], epoch, Access::Write)
+                .await?;
+            let removal = match transaction.hold_copy(token).await? {
+                Some(_) => Some(transaction.discard_piece(checkpoint).await?),
+                None => None,
+            };
+            Ok(removal)
         })
         .await
     }
@@ -81,19 +77,16 @@ impl Database {
         let rows = lists.flat_map(|(_, rows)| rows);
         let rows = rows.filter(|row| row[3] == Cell::Number(roster::CONVERSATION));
         let rows = &self.encrypt_rows(&ACCOUNT_CONVERSATION, rows)?;
-        self.transact(Access::Write, &move |mut transaction| {
-            Box::pin(async move {
-                let slots: Vec<Slot> = rows.iter().map(|row| slot_of(row)).collect();
-                transaction.admit_all(&slots, epoch, Access::Write).await?;
-                let deleted = transaction.deleted_among(rows, &vec![Ok(()); rows.len()]).await?;
-                let kept = rows
-                    .iter()
-                    .enumerate()
-                    .filter(|(index, _)| !deleted.contains(index));
-                let kept = kept.map(|(_, row)| row.clone()).collect();
-                let added = transaction.insert_absent(&ACCOUNT_CONVERSATION, kept).await?;
-                Ok((transaction, added))
-            })
+        self.transact(Access::Write, async |transaction| {
+            let slots: Vec<Slot> = rows.iter().map(|row| slot_of(row)).collect();
+            transaction.admit_all(&slots, epoch, Access::Write).await?;
+            let deleted = transaction.deleted_among(rows, &vec![Ok(()); rows.len()]).await?;
+            let kept = rows
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| !deleted.contains(index));
+            let kept = kept.map(|(_, row)| row.clone()).collect();
+            transaction.insert_absent(&ACCOUNT_CONVERSATION, kept).await
         })
         .await
     }
