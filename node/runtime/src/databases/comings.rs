@@ -1,10 +1,15 @@
 //! Presence events for webhooks.
 
 use super::Databases;
+use super::forward::forward;
 use std::collections::HashMap;
-use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_store::Recipient;
+
+forward! {
+    pub fn put_presence_events(accounts: &[AccountId], online: bool, to: &[Recipient], at_ns: i64)
+        -> Vec<bool> => each(AccountId::as_bytes);
+}
 
 impl Databases {
     /// Groups accounts by their database.
@@ -15,21 +20,5 @@ impl Databases {
             parts.entry(database).or_default().push(account);
         }
         parts.into_values().collect()
-    }
-
-    /// Queues a presence event for each account whose last reported state differs from `online`. Returns, per account,
-    /// whether it did.
-    #[crate::boxed]
-    pub async fn put_presence_events(
-        &self,
-        accounts: &[AccountId],
-        online: bool,
-        to: &[Recipient],
-        at_ns: i64,
-    ) -> Result<Vec<bool>, Report> {
-        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
-            database.put_presence_events(&asked, online, to, at_ns).await
-        })
-        .await
     }
 }

@@ -1,6 +1,7 @@
 //! Named devices, and the cursors of a class that passes to another device.
 
 use super::Databases;
+use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
@@ -8,29 +9,16 @@ use tim_core::placement;
 use tim_store::account::DeviceAccess;
 use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
 
-impl Databases {
-    /// Returns the named devices of each account.
-    #[crate::boxed]
-    pub async fn device_lists(&self, accounts: &[AccountId]) -> Result<Vec<DeviceList>, Report> {
-        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
-            database.device_lists(&asked).await
-        })
-        .await
-    }
+forward! {
+    pub fn device_lists(accounts: &[AccountId]) -> Vec<DeviceList> => each(AccountId::as_bytes);
+    pub fn device_access(account: &AccountId) -> Option<DeviceAccess> => read(account.as_bytes());
+}
 
+impl Databases {
     #[crate::boxed]
     pub async fn device_list(&self, account: &AccountId) -> Result<DeviceList, Report> {
         let mut lists = self.device_lists(std::slice::from_ref(account)).await?;
         Ok(lists.pop().unwrap_or_default())
-    }
-
-    /// Returns what an account's credentials are checked against, or `None` if the account does not exist.
-    #[crate::boxed]
-    pub async fn device_access(&self, account: &AccountId) -> Result<Option<DeviceAccess>, Report> {
-        self.at(account.as_bytes(), false, |database, epoch| async move {
-            database.device_access(epoch, account).await
-        })
-        .await
     }
 
     /// Changes an account's named devices atomically. Returns `None` if the account does not exist.

@@ -1,6 +1,7 @@
 //! End-to-end encryption keys: those of accounts, and the grants and member lists of conversations.
 
 use super::Databases;
+use super::forward::forward;
 use bytes::Bytes;
 use tim_catalogue::Report;
 use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate};
@@ -8,38 +9,18 @@ use tim_core::conversation::MemberList;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
 use tim_store::{Grant, PutKeys};
 
+forward! {
+    pub fn account_keys(account: &AccountId) -> Option<AccountKeys> => read(account.as_bytes());
+    pub fn key_records(accounts: &[AccountId]) -> Vec<Option<Bytes>> => each(AccountId::as_bytes);
+    pub fn put_account_keys(account: &AccountId, update: &KeysUpdate) -> PutKeys => write(account.as_bytes());
+    pub fn grants(conversation: &ConversationId, recipient: &AccountId, sessions: &[(AccountId, String)])
+        -> Vec<Grant> => read(&conversation.0);
+    pub fn member_list(conversation: &ConversationId) -> Option<MemberList> => read(&conversation.0);
+    pub fn pending_rekeys(name: &DatabaseName) -> Vec<(AccountId, KeyGeneration)> => read_database;
+    pub fn finish_rekey(account: &AccountId, generation: KeyGeneration) -> () => write(account.as_bytes());
+}
+
 impl Databases {
-    /// See [`tim_store::Database::account_keys`].
-    #[crate::boxed]
-    pub async fn account_keys(&self, account: &AccountId) -> Result<Option<AccountKeys>, Report> {
-        self.at(account.as_bytes(), false, |database, epoch| async move {
-            database.account_keys(epoch, account).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::key_records`].
-    #[crate::boxed]
-    pub async fn key_records(&self, accounts: &[AccountId]) -> Result<Vec<Option<Bytes>>, Report> {
-        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
-            database.key_records(&asked).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::put_account_keys`].
-    #[crate::boxed]
-    pub async fn put_account_keys(
-        &self,
-        account: &AccountId,
-        update: &KeysUpdate,
-    ) -> Result<PutKeys, Report> {
-        self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.put_account_keys(epoch, account, update).await
-        })
-        .await
-    }
-
     /// Returns a conversation's key epoch, which is 0 unless it is encrypted.
     #[crate::boxed]
     pub async fn key_epoch(&self, conversation: &ConversationId) -> Result<u64, Report> {
@@ -49,48 +30,5 @@ impl Databases {
             |database, asked| async move { database.open_conversations(&asked).await },
         );
         Ok(states.await?.pop().map_or(0, |state| state.key_epoch))
-    }
-
-    /// See [`tim_store::Database::grants`].
-    #[crate::boxed]
-    pub async fn grants(
-        &self,
-        conversation: &ConversationId,
-        recipient: &AccountId,
-        sessions: &[(AccountId, String)],
-    ) -> Result<Vec<Grant>, Report> {
-        self.at(&conversation.0, false, |database, epoch| async move {
-            database.grants(epoch, conversation, recipient, sessions).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::member_list`].
-    #[crate::boxed]
-    pub async fn member_list(&self, conversation: &ConversationId) -> Result<Option<MemberList>, Report> {
-        self.at(&conversation.0, false, |database, epoch| async move {
-            database.member_list(epoch, conversation).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::pending_rekeys`].
-    #[crate::boxed]
-    pub async fn pending_rekeys(
-        &self,
-        name: &DatabaseName,
-    ) -> Result<Vec<(AccountId, KeyGeneration)>, Report> {
-        let result = self.database(name)?.pending_rekeys().await;
-        self.note(name, &result, false);
-        result.map_err(|error| error.report())
-    }
-
-    /// See [`tim_store::Database::finish_rekey`].
-    #[crate::boxed]
-    pub async fn finish_rekey(&self, account: &AccountId, generation: KeyGeneration) -> Result<(), Report> {
-        self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.finish_rekey(epoch, account, generation).await
-        })
-        .await
     }
 }

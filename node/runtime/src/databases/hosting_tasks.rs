@@ -1,6 +1,7 @@
 //! The queue of work for hosted addresses. See [`tim_store::hosting_task`].
 
 use super::Databases;
+use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
 use tim_federation::Address;
@@ -9,6 +10,15 @@ use tim_store::{HostChange, QueuingChange, Removal};
 
 /// The most hosted addresses whose named members count for one room at a time.
 const COPYING_PER_ROOM_MAX: usize = 16;
+
+forward! {
+    pub fn remove_devices(account: &AccountId) -> Removal => write(account.as_bytes());
+    pub fn queue_hosting_task(task: &Task) -> () => write_slot(task.subject().slot());
+    pub fn settle_hosting_task(queued: &Queued, next: &Next) -> () => write_slot(queued.slot());
+    pub fn next_hosting_tasks(name: &DatabaseName, limit: usize) -> Vec<Queued> => read_database;
+    pub fn hosting_tasks(subject: Subject, kinds: &[Kind], limit: usize) -> Vec<Task>
+        => read_slot(subject.slot());
+}
 
 impl Databases {
     /// See [`tim_store::Database::change_host_queuing`].
@@ -20,55 +30,6 @@ impl Databases {
         let slot = Subject::Address(*address).slot();
         self.at_slot(slot, true, |database, epoch| async move {
             database.change_host_queuing(epoch, address, change).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::remove_devices`].
-    #[crate::boxed]
-    pub async fn remove_devices(&self, account: &AccountId) -> Result<Removal, Report> {
-        self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.remove_devices(epoch, account).await
-        })
-        .await
-    }
-
-    /// Queues a task, due at once.
-    #[crate::boxed]
-    pub async fn queue_hosting_task(&self, task: &Task) -> Result<(), Report> {
-        self.at_slot(task.subject().slot(), true, |database, epoch| async move {
-            database.queue_hosting_task(epoch, task).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::settle_hosting_task`].
-    #[crate::boxed]
-    pub async fn settle_hosting_task(&self, queued: &Queued, next: &Next) -> Result<(), Report> {
-        self.at_slot(queued.slot(), true, |database, epoch| async move {
-            database.settle_hosting_task(epoch, queued, next).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::next_hosting_tasks`].
-    #[crate::boxed]
-    pub async fn next_hosting_tasks(&self, name: &DatabaseName, limit: usize) -> Result<Vec<Queued>, Report> {
-        let result = self.database(name)?.next_hosting_tasks(limit).await;
-        self.note(name, &result, false);
-        result.map_err(|error| error.report())
-    }
-
-    /// See [`tim_store::Database::hosting_tasks`].
-    #[crate::boxed]
-    pub async fn hosting_tasks(
-        &self,
-        subject: Subject,
-        kinds: &[Kind],
-        limit: usize,
-    ) -> Result<Vec<Task>, Report> {
-        self.at_slot(subject.slot(), false, |database, epoch| async move {
-            database.hosting_tasks(epoch, subject, kinds, limit).await
         })
         .await
     }

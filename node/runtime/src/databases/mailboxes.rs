@@ -3,6 +3,7 @@
 
 use super::Databases;
 use super::batcher::Batcher;
+use super::forward::forward;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -80,6 +81,12 @@ fn reply<I, T>(jobs: Vec<Job<I, T>>, result: Result<Vec<Result<T, Refusal>>, Rep
     }
 }
 
+forward! {
+    // Bypasses the queue.
+    pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>> => each(|(id, _)| &id.0[..]);
+    pub fn scan_mailboxes(name: &DatabaseName, after: Option<&MailboxCursor>) -> MailboxScan => read_database;
+}
+
 impl Databases {
     /// Queues an operation at once, behind earlier ones. The future ends after the commit.
     pub fn change_mailbox(
@@ -151,30 +158,6 @@ impl Databases {
             }
         }
         result
-    }
-
-    /// See [`tim_store::Database::read_mailboxes`]. It bypasses the queue.
-    #[crate::boxed]
-    pub async fn read_mailboxes(&self, reads: &[MailboxRead]) -> Result<Vec<Result<Page, Refusal>>, Report> {
-        self.of_each(
-            reads,
-            |(id, _)| &id.0[..],
-            |database, reads| async move { database.read_mailboxes(&reads).await },
-        )
-        .await
-    }
-
-    /// See [`tim_store::Database::scan_mailboxes`].
-    #[crate::boxed]
-    pub async fn scan_mailboxes(
-        &self,
-        name: &DatabaseName,
-        after: Option<&MailboxCursor>,
-    ) -> Result<MailboxScan, Report> {
-        self.on_database(name, false, |database| async move {
-            database.scan_mailboxes(after).await
-        })
-        .await
     }
 
     /// Adds `amount` to a counter that is deleted at `expires_ms`, unless that exceeds `limit`. Returns the earlier value.

@@ -1,6 +1,7 @@
 //! Read positions and preferences. Changes that arrive while a transaction runs share the next one.
 
 use super::Databases;
+use super::forward::forward;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
@@ -17,6 +18,13 @@ const CHANGES_PER_TRANSACTION: usize = super::SESSIONS_PER_QUERY_MAX;
 pub(super) struct MemberStateJob {
     change: (MemberStateId, MemberStateChange),
     reply: oneshot::Sender<Result<MemberStateOutcome, Report>>,
+}
+
+forward! {
+    pub fn member_states(ids: &[MemberStateId]) -> Vec<Option<MemberState>>
+        => each(|id| &id.conversation.0[..]);
+    pub fn receipts(conversation: &ConversationId, after: Option<&AccountId>, limit: u32) -> ReceiptPage
+        => read(&conversation.0);
 }
 
 impl Databases {
@@ -68,17 +76,6 @@ impl Databases {
         }
     }
 
-    /// Returns member states in order; `None` for one that was never changed.
-    #[crate::boxed]
-    pub async fn member_states(&self, ids: &[MemberStateId]) -> Result<Vec<Option<MemberState>>, Report> {
-        self.of_each(
-            ids,
-            |id| &id.conversation.0[..],
-            |database, ids| async move { database.member_states(&ids).await },
-        )
-        .await
-    }
-
     /// Merges member states from another data centre.
     #[crate::boxed]
     pub async fn merge_member_states(
@@ -91,20 +88,6 @@ impl Databases {
             |(id, _)| &id.conversation.0[..],
             |database, states| async move { Box::pin(database.merge_member_states(from, &states)).await },
         )
-        .await
-    }
-
-    /// See [`tim_store::Database::receipts`].
-    #[crate::boxed]
-    pub async fn receipts(
-        &self,
-        conversation: &ConversationId,
-        after: Option<&AccountId>,
-        limit: u32,
-    ) -> Result<ReceiptPage, Report> {
-        self.at(&conversation.0, false, |database, epoch| async move {
-            database.receipts(epoch, conversation, after, limit).await
-        })
         .await
     }
 }

@@ -4,6 +4,8 @@
 //! Requests of many sessions are batched: one query per database serves all that arrived while the last one ran
 //! ([`batcher`]). A refusal by a fence triggers a refresh of the map ([`map`]) and is returned as a failure, which
 //! every caller retries.
+//!
+//! To expose a new query of the store, add one entry to a [`forward::forward!`] table.
 
 mod accounts;
 mod append;
@@ -19,13 +21,13 @@ mod deletion;
 mod devices;
 mod encryption;
 mod figures;
+mod forward;
 mod founding;
 mod hosting_tasks;
 mod inbox;
 mod keeper;
 mod live;
 mod mailboxes;
-mod many;
 mod map;
 mod member_states;
 mod network;

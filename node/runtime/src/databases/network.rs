@@ -1,6 +1,7 @@
 //! Addresses, their hosts and owners, and the other clusters of the network.
 
 use super::Databases;
+use super::forward::forward;
 use bytes::Bytes;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
@@ -9,6 +10,18 @@ use tim_store::{ADDRESS_CREDENTIAL, Account, AccountRow, Claim, DIRECTORY_PEERS_
 
 /// How long a claim excludes other addresses although its join has not finished, in milliseconds.
 const CLAIM_TIMEOUT_MS: i64 = 60_000;
+
+forward! {
+    pub fn hosted_addresses(name: &DatabaseName, after: Option<&Address>) -> Vec<Host> => read_database;
+    pub fn count_hosted(name: &DatabaseName) -> u64 => read_database;
+    pub fn cache_key_record(account: &AccountId, record: &Bytes) -> () => write(account.as_bytes());
+    pub fn peer(cluster: &ClusterId) -> Peer => read(&cluster.0);
+    pub fn directory_peers() -> Vec<String> => read(DIRECTORY_PEERS_ID);
+    pub fn put_directory_peers(peers: &[String]) -> () => write(DIRECTORY_PEERS_ID);
+    fn claim(owner: &AccountId) -> Option<Claim> => read(owner.as_bytes());
+    fn replace_claim(owner: &AccountId, expected: Option<Claim>, claim: Option<Claim>) -> Option<Claim>
+        => write(owner.as_bytes());
+}
 
 impl Databases {
     /// Returns an address's newest record and how it is hosted here.
@@ -95,26 +108,6 @@ impl Databases {
         Ok(())
     }
 
-    /// See [`tim_store::Database::hosted_addresses`].
-    #[crate::boxed]
-    pub async fn hosted_addresses(
-        &self,
-        name: &DatabaseName,
-        after: Option<&Address>,
-    ) -> Result<Vec<Host>, Report> {
-        let result = self.database(name)?.hosted_addresses(after).await;
-        self.note(name, &result, false);
-        result.map_err(|error| error.report())
-    }
-
-    /// See [`tim_store::Database::count_hosted`].
-    #[crate::boxed]
-    pub async fn count_hosted(&self, name: &DatabaseName) -> Result<u64, Report> {
-        let result = self.database(name)?.count_hosted().await;
-        self.note(name, &result, false);
-        result.map_err(|error| error.report())
-    }
-
     /// Creates the account rows that addresses lack. They have no password.
     #[crate::boxed]
     pub async fn create_address_accounts(&self, addresses: &[Address]) -> Result<(), Report> {
@@ -148,24 +141,6 @@ impl Databases {
             }
         }
         Ok(false)
-    }
-
-    /// See [`tim_store::Database::cache_key_record`].
-    #[crate::boxed]
-    pub async fn cache_key_record(&self, account: &AccountId, record: &Bytes) -> Result<(), Report> {
-        self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.cache_key_record(epoch, account, record).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::peer`].
-    #[crate::boxed]
-    pub async fn peer(&self, cluster: &ClusterId) -> Result<Peer, Report> {
-        self.at(&cluster.0, false, |database, epoch| async move {
-            database.peer(epoch, cluster).await
-        })
-        .await
     }
 
     /// Stores this cluster's own record unless a newer one is stored. Returns the cluster's row afterwards.
@@ -209,24 +184,6 @@ impl Databases {
         Ok(())
     }
 
-    /// See [`tim_store::Database::directory_peers`].
-    #[crate::boxed]
-    pub async fn directory_peers(&self) -> Result<Vec<String>, Report> {
-        self.at(DIRECTORY_PEERS_ID, false, |database, epoch| async move {
-            database.directory_peers(epoch).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::put_directory_peers`].
-    #[crate::boxed]
-    pub async fn put_directory_peers(&self, peers: &[String]) -> Result<(), Report> {
-        self.at(DIRECTORY_PEERS_ID, true, |database, epoch| async move {
-            database.put_directory_peers(epoch, peers).await
-        })
-        .await
-    }
-
     async fn merge_peer(&self, cluster: &ClusterId, learnt: &Peer) -> Result<Peer, Report> {
         if self.remote_storage.is_full() && self.peer(cluster).await? == Peer::default() {
             return Ok(learnt.clone());
@@ -244,24 +201,5 @@ impl Databases {
                 .is_some_and(|hosting| hosting.owner == *owner)
         };
         Ok(self.host(address).await?.filter(is_owned))
-    }
-
-    async fn claim(&self, owner: &AccountId) -> Result<Option<Claim>, Report> {
-        self.at(owner.as_bytes(), false, |database, epoch| async move {
-            database.claim(epoch, owner).await
-        })
-        .await
-    }
-
-    async fn replace_claim(
-        &self,
-        owner: &AccountId,
-        expected: Option<Claim>,
-        claim: Option<Claim>,
-    ) -> Result<Option<Claim>, Report> {
-        self.at(owner.as_bytes(), true, |database, epoch| async move {
-            database.replace_claim(epoch, owner, expected, claim).await
-        })
-        .await
     }
 }

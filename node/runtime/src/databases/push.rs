@@ -1,6 +1,7 @@
 //! Push registrations, and the reads that decide whether a device needs a wake.
 
 use super::Databases;
+use super::forward::forward;
 use crate::clock;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId};
@@ -8,20 +9,13 @@ use tim_core::push::{Change, Registration};
 use tim_store::push::DeviceId;
 use tim_store::{Position, PositionQuery};
 
-impl Databases {
-    /// Returns `false` if the account or the device has been deleted.
-    #[crate::boxed]
-    pub async fn register_push(
-        &self,
-        device: &DeviceId,
-        registration: &Registration,
-    ) -> Result<bool, Report> {
-        self.at(device.account.as_bytes(), true, |database, epoch| async move {
-            database.register_push(epoch, device, registration).await
-        })
-        .await
-    }
+forward! {
+    pub fn register_push(device: &DeviceId, registration: &Registration) -> bool
+        => write(device.account.as_bytes());
+    pub fn members_of_rooms(rooms: &[ConversationId]) -> Vec<Vec<AccountId>> => each(|room| &room.0[..]);
+}
 
+impl Databases {
     /// Applies changes to registrations. The changes of one device keep their order.
     #[crate::boxed]
     pub async fn change_push(&self, changes: &[(DeviceId, Change)]) -> Result<(), Report> {
@@ -42,17 +36,6 @@ impl Databases {
         self.of_each(accounts, AccountId::as_bytes, |database, accounts| async move {
             database.push_registrations(&accounts, clock::wall_ms()).await
         })
-        .await
-    }
-
-    /// Returns the members of each room. The caller limits their total number.
-    #[crate::boxed]
-    pub async fn members_of_rooms(&self, rooms: &[ConversationId]) -> Result<Vec<Vec<AccountId>>, Report> {
-        self.of_each(
-            rooms,
-            |room| &room.0[..],
-            |database, rooms| async move { database.members_of_rooms(&rooms).await },
-        )
         .await
     }
 

@@ -1,6 +1,7 @@
 //! Reads for sessions: entries of conversations, and pages of history.
 
 use super::Databases;
+use super::forward::forward;
 use super::shown::{Next, Reader};
 use crate::session::{Input, Mailbox};
 use std::sync::Arc;
@@ -57,6 +58,10 @@ pub(super) fn tell(mailbox: &Mailbox, event: Event) {
 pub(super) fn commits_lost(database: &DatabaseName, conversation: ConversationId) -> Event {
     tracing::warn!(%database, %conversation, "the database has lost commits; delivery resumes at its cursor");
     Event::CommitsLost(conversation)
+}
+
+forward! {
+    pub fn entry_by_mid(conversation: &ConversationId, mid: Mid) -> Option<Entry> => read(&conversation.0);
 }
 
 impl Databases {
@@ -195,19 +200,6 @@ impl Databases {
             entries: entries.into_iter().map(Arc::new).collect(),
             skip: (nothing_until > from).then_some((from, nothing_until)),
         })
-    }
-
-    /// Returns the entry that a client's `mid` names.
-    #[crate::boxed]
-    pub async fn entry_by_mid(
-        &self,
-        conversation: &ConversationId,
-        mid: Mid,
-    ) -> Result<Option<Entry>, Report> {
-        self.at(&conversation.0, false, |database, epoch| async move {
-            database.entry_by_mid(epoch, conversation, mid).await
-        })
-        .await
     }
 
     /// Returns a page of history, newest first.

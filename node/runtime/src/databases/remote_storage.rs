@@ -1,6 +1,7 @@
 //! The disk quotas for other clusters. Every write of their data reserves its space here first.
 
 use super::Databases;
+use super::forward::forward;
 use crate::expiring::ExpiringCache;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -132,6 +133,10 @@ impl RemoteStorage {
     }
 }
 
+forward! {
+    pub fn uncounted_conversations(from: Slot) -> (Vec<ConversationId>, Slot) => read_slot(from);
+}
+
 impl Databases {
     /// Returns whether usage is recorded and quotas are enforced.
     pub fn counts_remote_storage(&self) -> bool {
@@ -234,15 +239,6 @@ impl Databases {
         if is_complete || storage.usage.borrow().is_none() {
             storage.usage.send_replace(Some(summary));
         }
-    }
-
-    /// See [`tim_store::Database::uncounted_conversations`].
-    #[crate::boxed]
-    pub async fn uncounted_conversations(&self, from: Slot) -> Result<(Vec<ConversationId>, Slot), Report> {
-        self.at_slot(from, false, |database, epoch| async move {
-            database.uncounted_conversations(epoch, from).await
-        })
-        .await
     }
 
     /// See [`tim_store::Database::count_older_events`].

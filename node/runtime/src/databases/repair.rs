@@ -1,6 +1,7 @@
 //! The initial copy and the sweep between data centres. Both address rows by slot.
 
 use super::Databases;
+use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::border::sweep::{Digest, Kind, Range};
 use tim_core::id::Slot;
@@ -9,16 +10,13 @@ use tim_store::replication::Subject;
 use tim_store::replication::digest::{DigestPage, KeyedCursor};
 use tim_store::replication::snapshot::{Checkpoint, CopyToken, Page, Position};
 
-impl Databases {
-    /// See [`tim_store::Database::read_snapshot`].
-    #[crate::boxed]
-    pub async fn read_snapshot(&self, position: &Position, until: Slot) -> Result<Option<Page>, Report> {
-        self.at_slot(position.slot, false, |database, epoch| async move {
-            database.read_snapshot(epoch, position, until).await
-        })
-        .await
-    }
+forward! {
+    pub fn read_snapshot(position: &Position, until: Slot) -> Option<Page> => read_slot(position.slot);
+    pub fn discard_partial_copy(token: CopyToken, checkpoint: Checkpoint) -> Option<Removal>
+        => write_slot(checkpoint.position().slot);
+}
 
+impl Databases {
     /// Claims the copy in every database of the map, and returns the highest checkpoint.
     #[crate::boxed]
     pub async fn claim_copy(&self, token: CopyToken) -> Result<Checkpoint, Report> {
@@ -30,19 +28,6 @@ impl Databases {
             highest = highest.max(result.map_err(|error| error.report())?);
         }
         Ok(highest)
-    }
-
-    /// See [`tim_store::Database::discard_partial_copy`].
-    #[crate::boxed]
-    pub async fn discard_partial_copy(
-        &self,
-        token: CopyToken,
-        checkpoint: Checkpoint,
-    ) -> Result<Option<Removal>, Report> {
-        self.at_slot(checkpoint.position().slot, true, |database, epoch| async move {
-            database.discard_partial_copy(epoch, token, checkpoint).await
-        })
-        .await
     }
 
     /// Stores a page that begins at `slot`. See [`tim_store::Database::write_snapshot`].

@@ -1,6 +1,7 @@
 //! Replication between data centres: owed rows, event logs and cursors. See [`tim_store::replication`].
 
 use super::Databases;
+use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::border::shipping::{LogRange, Page, Settled};
 use tim_core::conversation::{CursorPosition, EventRef};
@@ -9,25 +10,24 @@ use tim_store::replication::{
     Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, RegisterPage,
     Resend, SignedLog, Subject,
 };
-use tim_store::{Database, StoreError};
+
+forward! {
+    pub fn settle_owed(name: &DatabaseName, peer: OwedPeer, settled: &[Settled]) -> () => write_database;
+    pub fn clear_owed(name: &DatabaseName, owed: &[Owed]) -> () => write_database;
+    pub fn mark_owed(name: &DatabaseName, peer: DataCenterNumber, subjects: &[Subject], resend: Resend) -> ()
+        => write_database;
+    pub fn drop_owed(name: &DatabaseName, peer: DataCenterNumber) -> () => write_database;
+    pub fn has_events(wanted: &[(ConversationId, Vec<EventRef>)]) -> Vec<bool>
+        => each(|(conversation, _)| &conversation.0[..]);
+    pub fn signed_logs(conversations: &[ConversationId]) -> Vec<Option<SignedLog>>
+        => each(|conversation| &conversation.0[..]);
+    pub fn registers(conversation: &ConversationId, after: Option<[u8; 16]>) -> RegisterPage
+        => read(&conversation.0);
+    pub fn cursor_positions(cursors: &[CursorId]) -> Vec<Option<CursorPosition>>
+        => each(|cursor| &cursor.conversation.0[..]);
+}
 
 impl Databases {
-    /// Runs an operation on one database and records its outcome.
-    pub(super) async fn on_database<T, F>(
-        &self,
-        name: &DatabaseName,
-        writes: bool,
-        operation: impl FnOnce(Database) -> F,
-    ) -> Result<T, Report>
-    where
-        F: Future<Output = Result<T, StoreError>>,
-    {
-        let result = Box::pin(operation(self.database(name)?)).await;
-        // These writes may have nothing to do, so their success does not show that the database accepts writes.
-        self.note(name, &result, writes && result.is_err());
-        result.map_err(|error| error.report())
-    }
-
     /// Lists a page of a database's owed rows.
     pub async fn owed(
         &self,
@@ -46,57 +46,6 @@ impl Databases {
             name,
             false,
             |database| async move { database.backlog(peer).await },
-        )
-        .await
-    }
-
-    /// Records what a peer has acknowledged of conversations.
-    #[crate::boxed]
-    pub async fn settle_owed(
-        &self,
-        name: &DatabaseName,
-        peer: OwedPeer,
-        settled: &[Settled],
-    ) -> Result<(), Report> {
-        self.on_database(name, true, |database| async move {
-            database.settle_owed(peer, settled).await
-        })
-        .await
-    }
-
-    /// Clears rows of cursors or accounts that have not been marked since they were listed.
-    #[crate::boxed]
-    pub async fn clear_owed(&self, name: &DatabaseName, owed: &[Owed]) -> Result<(), Report> {
-        self.on_database(
-            name,
-            true,
-            |database| async move { database.clear_owed(owed).await },
-        )
-        .await
-    }
-
-    /// Makes subjects of one database owed to a peer.
-    #[crate::boxed]
-    pub async fn mark_owed(
-        &self,
-        name: &DatabaseName,
-        peer: DataCenterNumber,
-        subjects: &[Subject],
-        resend: Resend,
-    ) -> Result<(), Report> {
-        self.on_database(name, true, |database| async move {
-            database.mark_owed(peer, subjects, resend).await
-        })
-        .await
-    }
-
-    /// Clears everything that a database owes to a retired peer.
-    #[crate::boxed]
-    pub async fn drop_owed(&self, name: &DatabaseName, peer: DataCenterNumber) -> Result<(), Report> {
-        self.on_database(
-            name,
-            true,
-            |database| async move { database.drop_owed(peer).await },
         )
         .await
     }
@@ -133,44 +82,6 @@ impl Databases {
         Ok(pages)
     }
 
-    /// Returns for each conversation whether all of the events are stored or were deleted by retention.
-    #[crate::boxed]
-    pub async fn has_events(&self, wanted: &[(ConversationId, Vec<EventRef>)]) -> Result<Vec<bool>, Report> {
-        self.of_each(
-            wanted,
-            |(conversation, _)| &conversation.0[..],
-            |database, wanted| async move { database.has_events(&wanted).await },
-        )
-        .await
-    }
-
-    /// Returns the name and extent of each conversation's log, or `None` if it has no signed event.
-    #[crate::boxed]
-    pub async fn signed_logs(
-        &self,
-        conversations: &[ConversationId],
-    ) -> Result<Vec<Option<SignedLog>>, Report> {
-        self.of_each(
-            conversations,
-            |conversation| &conversation.0[..],
-            |database, conversations| async move { Box::pin(database.signed_logs(&conversations)).await },
-        )
-        .await
-    }
-
-    /// See [`tim_store::Database::registers`].
-    #[crate::boxed]
-    pub async fn registers(
-        &self,
-        conversation: &ConversationId,
-        after: Option<[u8; 16]>,
-    ) -> Result<RegisterPage, Report> {
-        self.at(&conversation.0, false, |database, epoch| async move {
-            database.registers(epoch, conversation, after).await
-        })
-        .await
-    }
-
     /// Returns the next parts of a conversation's baseline.
     #[crate::boxed]
     pub async fn baseline(
@@ -182,20 +93,6 @@ impl Databases {
         self.at(&conversation.0, false, |database, epoch| async move {
             database.baseline(epoch, conversation, after).await
         })
-        .await
-    }
-
-    /// Returns cursors in their wire form; `None` for one that does not exist.
-    #[crate::boxed]
-    pub async fn cursor_positions(
-        &self,
-        cursors: &[CursorId],
-    ) -> Result<Vec<Option<CursorPosition>>, Report> {
-        self.of_each(
-            cursors,
-            |cursor| &cursor.conversation.0[..],
-            |database, cursors| async move { database.cursor_positions(&cursors).await },
-        )
         .await
     }
 

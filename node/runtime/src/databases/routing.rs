@@ -1,6 +1,7 @@
 //! The holders of signed conversations, and what is owed to them. See [`tim_store::replication::OwedPeer`].
 
 use super::Databases;
+use super::forward::forward;
 use std::collections::HashMap;
 use tim_catalogue::Report;
 use tim_core::conversation::{ConversationState, RoomMember};
@@ -10,6 +11,14 @@ use tim_store::replication::{Backlog, CursorId, OwedPeer, Resend, Routed, Subjec
 use tim_store::{Listed, MemberStateId, PositionQuery};
 
 const MARKS_PER_TRANSACTION: usize = 256;
+
+forward! {
+    pub fn route_owed(name: &DatabaseName, routed: &[Routed]) -> () => write_database;
+    pub fn owed_clusters(name: &DatabaseName) -> Vec<ClusterId> => read_database;
+    pub fn total_backlog(name: &DatabaseName) -> Backlog => read_database;
+    pub fn replicated_conversations(name: &DatabaseName, after: Option<ConversationId>, limit: u32)
+        -> Vec<ConversationId> => read_database;
+}
 
 impl Databases {
     /// Returns each conversation's participants with their newest stored records. The conversation need not be stored.
@@ -129,53 +138,6 @@ impl Databases {
     pub async fn owed_peers(&self, conversation: &ConversationId) -> Result<Vec<OwedPeer>, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             database.owed_peers(conversation, epoch).await
-        })
-        .await
-    }
-
-    /// See [`tim_store::Database::route_owed`].
-    #[crate::boxed]
-    pub async fn route_owed(&self, name: &DatabaseName, routed: &[Routed]) -> Result<(), Report> {
-        self.on_database(
-            name,
-            true,
-            |database| async move { database.route_owed(routed).await },
-        )
-        .await
-    }
-
-    /// See [`tim_store::Database::owed_clusters`].
-    #[crate::boxed]
-    pub async fn owed_clusters(&self, name: &DatabaseName) -> Result<Vec<ClusterId>, Report> {
-        self.on_database(
-            name,
-            false,
-            |database| async move { database.owed_clusters().await },
-        )
-        .await
-    }
-
-    /// See [`tim_store::Database::total_backlog`].
-    #[crate::boxed]
-    pub async fn total_backlog(&self, name: &DatabaseName) -> Result<Backlog, Report> {
-        self.on_database(
-            name,
-            false,
-            |database| async move { database.total_backlog().await },
-        )
-        .await
-    }
-
-    /// See [`tim_store::Database::replicated_conversations`].
-    #[crate::boxed]
-    pub async fn replicated_conversations(
-        &self,
-        name: &DatabaseName,
-        after: Option<ConversationId>,
-        limit: u32,
-    ) -> Result<Vec<ConversationId>, Report> {
-        self.on_database(name, false, |database| async move {
-            database.replicated_conversations(after, limit).await
         })
         .await
     }

@@ -1,0 +1,199 @@
+//! Routes operations to the database that holds their key, and records each outcome in that database's health.
+
+use super::{Databases, SESSIONS_PER_QUERY_MAX};
+use std::collections::HashMap;
+use tim_catalogue::Report;
+use tim_core::id::{DatabaseName, Epoch, Slot};
+use tim_store::{Admitted, Database, StoreError};
+
+/// Attempts of an operation that a fence refuses.
+const MAP_ATTEMPTS: u32 = 20;
+/// Wait between attempts, during which a newer map can arrive.
+const MAP_WAIT_MS: u64 = 50;
+
+/// Declares methods of [`Databases`] that call the method of [`Database`] with the same name and arguments.
+///
+/// An entry is `pub fn name(arguments) -> T => route;`, and becomes a boxed async method that returns `Result<T, Report>`.
+///
+/// | Route | Runs through | Passes to the store |
+/// |---|---|---|
+/// | `read(id)`, `write(id)` | [`Databases::at`] | the epoch, then the arguments |
+/// | `read_slot(slot)`, `write_slot(slot)` | [`Databases::at_slot`] | the epoch, then the arguments |
+/// | `each(id_of_key)` | [`Databases::of_each`] | the keys in the first argument with their epochs, then the others |
+/// | `read_database`, `write_database` | [`Databases::on_database`] | all but the first argument, which names the database |
+macro_rules! forward {
+    (@read $($call:tt)*) => { forward!(@fenced at, false, $($call)*) };
+    (@write $($call:tt)*) => { forward!(@fenced at, true, $($call)*) };
+    (@read_slot $($call:tt)*) => { forward!(@fenced at_slot, false, $($call)*) };
+    (@write_slot $($call:tt)*) => { forward!(@fenced at_slot, true, $($call)*) };
+    (@read_database $($call:tt)*) => { forward!(@named false, $($call)*) };
+    (@write_database $($call:tt)*) => { forward!(@named true, $($call)*) };
+    (@fenced $at:ident, $writes:literal, $this:ident.$method:ident($($argument:ident),*), $key:expr) => {
+        $this.$at($key, $writes, |database, epoch| async move {
+            database.$method(epoch $(, $argument)*).await
+        })
+    };
+    (@each $this:ident.$method:ident($keys:ident $(, $argument:ident)*), $id_of_key:expr) => {
+        $this.of_each($keys, $id_of_key, |database, keys| async move {
+            database.$method(&keys $(, $argument)*).await
+        })
+    };
+    (@named $writes:literal, $this:ident.$method:ident($name:ident $(, $argument:ident)*)) => {
+        $this.on_database($name, $writes, |database| async move {
+            database.$method($($argument),*).await
+        })
+    };
+    ($(
+        $visibility:vis fn $method:ident($($argument:ident: $type:ty),* $(,)?) -> $output:ty
+            => $route:ident $(($key:expr))?;
+    )+) => {
+        impl $crate::databases::Databases {$(
+            #[doc = concat!("See [`tim_store::Database::", stringify!($method), "`].")]
+            #[$crate::boxed]
+            $visibility async fn $method(
+                &self,
+                $($argument: $type),*
+            ) -> Result<$output, tim_catalogue::Report> {
+                forward!(@$route self.$method($($argument),*) $(, $key)?).await
+            }
+        )+}
+    };
+}
+pub(super) use forward;
+
+impl Databases {
+    /// Runs an operation on the database that holds `id`. Retries with a newer map if the fence refuses it.
+    pub(super) fn at<T, F>(
+        &self,
+        id: &[u8],
+        wrote: bool,
+        operation: impl Fn(Database, Epoch) -> F,
+    ) -> impl Future<Output = Result<T, Report>>
+    where
+        F: Future<Output = Result<T, StoreError>> + Send,
+    {
+        self.at_slot(tim_core::placement::slot(id), wrote, operation)
+    }
+
+    /// [`Self::at`] for a slot.
+    pub(super) async fn at_slot<T, F>(
+        &self,
+        slot: Slot,
+        wrote: bool,
+        operation: impl Fn(Database, Epoch) -> F,
+    ) -> Result<T, Report>
+    where
+        F: Future<Output = Result<T, StoreError>> + Send,
+    {
+        let mut attempt = 0;
+        loop {
+            attempt += 1;
+            let (name, epoch): (DatabaseName, Epoch) = {
+                let map = self.map.load();
+                let range = map.range_of(slot);
+                (range.database.clone(), range.epoch)
+            };
+            let database = self.database(&name)?;
+            let result = operation(database, epoch).await;
+            self.note(&name, &result, wrote);
+            match result {
+                Err(StoreError::FenceRefused { .. }) if attempt < MAP_ATTEMPTS => {
+                    tokio::time::sleep(std::time::Duration::from_millis(crate::random::jittered_ms(
+                        MAP_WAIT_MS,
+                    )))
+                    .await;
+                }
+                result => return result.map_err(|error| error.report()),
+            }
+        }
+    }
+
+    /// Runs an operation on one database and records its outcome.
+    pub(super) async fn on_database<T, F>(
+        &self,
+        name: &DatabaseName,
+        writes: bool,
+        operation: impl FnOnce(Database) -> F,
+    ) -> Result<T, Report>
+    where
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let result = Box::pin(operation(self.database(name)?)).await;
+        // These writes may have nothing to do, so their success does not show that the database accepts writes.
+        self.note(name, &result, writes && result.is_err());
+        result.map_err(|error| error.report())
+    }
+
+    /// Runs `query` on the database of each key, and returns one result per key, in order. Retries the keys that a
+    /// fence refuses with a newer map.
+    pub(super) async fn of_each<K, T, F>(
+        &self,
+        keys: &[K],
+        bytes: impl Fn(&K) -> &[u8],
+        query: impl Fn(Database, Vec<(K, Epoch)>) -> F,
+    ) -> Result<Vec<T>, Report>
+    where
+        K: Clone,
+        F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
+    {
+        self.in_chunks(keys, SESSIONS_PER_QUERY_MAX, bytes, query).await
+    }
+
+    /// [`Self::of_each`] with at most `keys_per_query` keys in each query.
+    pub(super) async fn in_chunks<K, T, F>(
+        &self,
+        keys: &[K],
+        keys_per_query: usize,
+        bytes: impl Fn(&K) -> &[u8],
+        query: impl Fn(Database, Vec<(K, Epoch)>) -> F,
+    ) -> Result<Vec<T>, Report>
+    where
+        K: Clone,
+        F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
+    {
+        let mut answers: Vec<Option<T>> = keys.iter().map(|_| None).collect();
+        let mut missing: Vec<usize> = (0..keys.len()).collect();
+        let mut attempt = 0;
+        while !missing.is_empty() {
+            attempt += 1;
+            let mut by_database: HashMap<DatabaseName, Vec<(usize, Epoch)>> = HashMap::new();
+            for place in missing.drain(..) {
+                let (name, epoch) = self.place(bytes(&keys[place]));
+                by_database.entry(name).or_default().push((place, epoch));
+            }
+            let mut refused = None;
+            for (name, places) in by_database {
+                for places in places.chunks(keys_per_query) {
+                    let asked = places.iter().map(|(place, epoch)| (keys[*place].clone(), *epoch));
+                    let result = query(self.database(&name)?, asked.collect()).await;
+                    self.note(&name, &result, false);
+                    let found = result.map_err(|error| error.report())?;
+                    for ((place, _), answer) in places.iter().zip(found) {
+                        match answer {
+                            Ok(answer) => answers[*place] = Some(answer),
+                            Err(fenced) => {
+                                missing.push(*place);
+                                refused = Some((name.clone(), *place, fenced));
+                            }
+                        }
+                    }
+                }
+            }
+            if let Some((database, place, refused)) = refused {
+                self.need_map.notify_one();
+                if attempt >= MAP_ATTEMPTS {
+                    let slot = tim_core::placement::slot(bytes(&keys[place]));
+                    let refused = StoreError::FenceRefused {
+                        database,
+                        slot,
+                        refused,
+                    };
+                    return Err(refused.report());
+                }
+                let wait = crate::random::jittered_ms(MAP_WAIT_MS);
+                tokio::time::sleep(std::time::Duration::from_millis(wait)).await;
+            }
+        }
+        Ok(answers.into_iter().flatten().collect())
+    }
+}
