@@ -1,7 +1,7 @@
 //! Advances delivery cursors. Confirmations are batched into one transaction per database.
 
 use super::Databases;
-use super::reads::{commits_lost, tell};
+use super::reads::{commits_lost, notify};
 use crate::session::Mailbox;
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,7 +131,7 @@ impl Databases {
                 Some(_) => return true,
                 None => Event::CursorFailed(job.conversation),
             };
-            tell(&job.mailbox, event);
+            notify(&job.mailbox, event);
             false
         };
         jobs.into_iter().filter(is_within).collect()
@@ -195,7 +195,7 @@ impl Databases {
                 }
                 None => Event::CursorFailed(job.conversation),
             };
-            tell(&job.mailbox, event);
+            notify(&job.mailbox, event);
         }
         self.cursor_load.record(crate::clock::now(), moved.len());
         report_moved(moved, self.is_busy_with_cursors());
@@ -220,7 +220,7 @@ impl Databases {
 fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, is_busy: bool) {
     let report = move || {
         for (mailbox, conversation, cursor) in moved {
-            tell(&mailbox, Event::CursorMoved { conversation, cursor });
+            notify(&mailbox, Event::CursorMoved { conversation, cursor });
         }
     };
     if is_busy {

@@ -1,7 +1,7 @@
 //! The databases that this node uses: those in its configuration, and those that were removed from it but are not closed yet.
 
 use super::Databases;
-use super::keeper::{Keeper, keep};
+use super::manager::{Manager, keep};
 use parking_lot::RwLock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Databases {
             if tasks.iter().any(|(known, _)| *known == name) {
                 continue;
             }
-            let keeper = Keeper {
+            let manager = Manager {
                 dsn_file: storage.dsn_directory.join(name.as_str()),
                 name: name.clone(),
                 retry_interval: Duration::from_millis(storage.retry_interval_millis),
@@ -46,7 +46,7 @@ impl Databases {
                 },
                 databases: Arc::clone(self),
             };
-            tasks.push((name, tokio::spawn(keep(keeper))));
+            tasks.push((name, tokio::spawn(keep(manager))));
         }
         self.board.set_parts(tasks.len());
     }
@@ -82,7 +82,7 @@ impl Databases {
             .send_if_modified(|opened| opened.remove(name));
         let database = self.store.database(name);
         self.store.remove(name);
-        self.troubles.retain(|database| database != name);
+        self.health.retain(|database| database != name);
         if let Ok(database) = database {
             // Closing waits for running statements.
             tokio::spawn(async move { database.close().await });
@@ -93,7 +93,7 @@ impl Databases {
     /// Clears the errors of databases that are neither declared nor in the map. No probe would clear them.
     pub fn clear_stale_errors(&self) {
         let (declared, map) = (self.declared(), self.map());
-        self.troubles
+        self.health
             .retain(|name| declared.contains(name) || map.ranges_of(name).next().is_some());
     }
 
@@ -123,7 +123,7 @@ impl Databases {
 
     /// Records that a database is open and migrated.
     pub(super) fn is_open_now(&self, name: &DatabaseName) {
-        self.troubles.answered(name, true);
+        self.health.answered(name, true);
         self.board
             .clear(&crate::board::Place::Database(name.as_str().to_owned()));
         let is_new = self

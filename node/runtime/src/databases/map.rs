@@ -20,10 +20,10 @@ use tokio::time::Instant;
 /// The shortest time between two reads of the fences.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(20);
 /// Wait before the next read while a cutover is in progress or a database is unreachable.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The polling interval, which finds changes that no operation of this node has run into.
-const WATCH_NOTHING: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a cutover may block writes before any node aborts it, assuming that its coordinator has failed. It is well
 /// above the longest pause that a coordinator allows.
@@ -368,7 +368,11 @@ pub async fn follow(databases: Arc<Databases>, engine: Engine) {
     let mut closings = Closings::new();
     loop {
         // A cutover is polled until it ends, even if no more writes arrive.
-        let watched = if closings.is_empty() { WATCH_NOTHING } else { AGAIN };
+        let watched = if closings.is_empty() {
+            POLL_INTERVAL
+        } else {
+            RETRY_INTERVAL
+        };
         let _ = tokio::time::timeout(watched, databases.need_map.notified()).await;
         let (newer, complete) = databases.refresh(&mut closings).await;
         if let Some(map) = newer {
@@ -376,7 +380,7 @@ pub async fn follow(databases: Arc<Databases>, engine: Engine) {
         }
         if !complete {
             // The next refusal, or the recovery of a database, triggers another read.
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
         tokio::time::sleep(REFRESH_INTERVAL).await;
     }

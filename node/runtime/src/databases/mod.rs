@@ -13,25 +13,25 @@ mod attachments;
 mod batcher;
 mod blocks;
 mod changes;
-mod comings;
 mod cursor_load;
 mod cursors;
 mod declared;
 mod deletion;
 mod devices;
 mod encryption;
-mod figures;
 mod forward;
 mod founding;
+mod health;
 mod hosting_tasks;
 mod inbox;
-mod keeper;
 mod live;
 mod mailboxes;
+mod manager;
 mod map;
 mod member_states;
 mod network;
-mod newcomers;
+mod new_classes;
+mod presence;
 mod push;
 mod reads;
 mod remote_storage;
@@ -42,9 +42,9 @@ mod roster;
 mod routing;
 mod sent;
 mod shown;
+mod stats;
 pub mod token_record;
 mod tokens;
-mod troubles;
 mod undelivered;
 mod waiting;
 
@@ -59,9 +59,10 @@ use arc_swap::ArcSwap;
 use batcher::Batcher;
 use cursors::MoveJob;
 use declared::Declared;
-use figures::KnownFigures;
+use health::{DatabaseHealth, Evidence};
 use member_states::MemberStateJob;
 use reads::FetchJob;
+use stats::StatsCache;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -71,7 +72,6 @@ use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
 use tokio::sync::{Notify, Semaphore};
-use troubles::{Evidence, Troubles};
 use undelivered::{UNDELIVERED_WORKERS, UndeliveredJob};
 
 /// Most sessions whose lists or positions are read by one query.
@@ -107,8 +107,8 @@ pub struct Databases {
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
-    troubles: Troubles,
-    figures: KnownFigures,
+    health: DatabaseHealth,
+    stats: StatsCache,
     /// Limits concurrent member lists of large rooms.
     long_lists: Semaphore,
     lists: inbox::ListCache,
@@ -164,9 +164,9 @@ impl Databases {
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
-            troubles: Troubles::new(Arc::clone(&board)),
+            health: DatabaseHealth::new(Arc::clone(&board)),
             board,
-            figures: KnownFigures::default(),
+            stats: StatsCache::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
             queues: parking_lot::RwLock::default(),
@@ -208,37 +208,34 @@ impl Databases {
 
     /// Returns the error, if any, for which a conversation's database currently refuses messages.
     pub fn trouble_of(&self, conversation: &ConversationId) -> Option<Report> {
-        if self.troubles.is_quiet() {
+        if self.health.is_healthy() {
             return None;
         }
         let (database, _) = self.place(&conversation.0);
-        self.troubles.refuses_writes(&database, crate::clock::now())
+        self.health.refuses_writes(&database, crate::clock::now())
     }
 
     /// Returns whether the database that holds `id` is known to be down.
     pub fn is_down(&self, id: &[u8]) -> bool {
-        !self.troubles.is_quiet()
-            && self
-                .troubles
-                .refuses_reads(&self.place(id).0, crate::clock::now())
+        !self.health.is_healthy() && self.health.refuses_reads(&self.place(id).0, crate::clock::now())
     }
 
     /// Returns the current error of a database, if any.
     pub fn trouble_at(&self, database: &DatabaseName) -> Option<Report> {
-        self.troubles.at(database)
+        self.health.at(database)
     }
 
     /// Records that a database cannot be opened.
-    fn told(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
-        self.troubles.told(database, report, evidence);
+    fn record_failure(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
+        self.health.record_failure(database, report, evidence);
     }
 
     /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh instead.
     fn note<T>(&self, database: &DatabaseName, result: &Result<T, StoreError>, wrote: bool) {
         match result {
-            Ok(_) => self.troubles.answered(database, wrote),
+            Ok(_) => self.health.answered(database, wrote),
             Err(StoreError::FenceRefused { .. }) => self.need_map.notify_one(),
-            Err(error) => self.troubles.failed(database, error, wrote, crate::clock::now()),
+            Err(error) => self.health.failed(database, error, wrote, crate::clock::now()),
         }
     }
 }

@@ -50,7 +50,7 @@ impl FetchJob {
 }
 
 /// Posts an event to a session, unless it has ended.
-pub(super) fn tell(mailbox: &Mailbox, event: Event) {
+pub(super) fn notify(mailbox: &Mailbox, event: Event) {
     let _ = mailbox.post(Input::Core(Box::new(event)));
 }
 
@@ -117,7 +117,7 @@ impl Databases {
                 }
                 None => None,
             };
-            tell(
+            notify(
                 &job.mailbox,
                 event.unwrap_or(Event::FetchFailed(job.conversation)),
             );
@@ -131,7 +131,7 @@ impl Databases {
         name: &DatabaseName,
         jobs: &[FetchJob],
     ) -> Option<Result<Vec<Prefetched>, StoreError>> {
-        if self.troubles.refuses_reads(name, crate::clock::now()) {
+        if self.health.refuses_reads(name, crate::clock::now()) {
             return None;
         }
         let database = self.store.database(name).ok()?;
@@ -167,7 +167,7 @@ impl Databases {
         position: Position,
         prefetched: Vec<Entry>,
     ) -> Option<Event> {
-        if self.troubles.refuses_reads(name, crate::clock::now()) {
+        if self.health.refuses_reads(name, crate::clock::now()) {
             return None;
         }
         let database = self.store.database(name).ok()?;

@@ -5,7 +5,7 @@
 //! retries.
 
 use super::Databases;
-use super::reads::tell;
+use super::reads::notify;
 use crate::session::Mailbox;
 use futures::future::join_all;
 use std::collections::HashMap;
@@ -77,12 +77,12 @@ impl Search {
             ?positions,
             "looked for undelivered messages"
         );
-        tell(&job.mailbox, Event::Undelivered { positions, complete });
+        notify(&job.mailbox, Event::Undelivered { positions, complete });
     }
 }
 
 /// The result for one conversation of a search.
-struct Stand {
+struct SearchResult {
     /// The index of the search.
     search: usize,
     position: Option<Position>,
@@ -145,7 +145,7 @@ impl Databases {
             }
         }
         for job in jobs {
-            tell(&job.mailbox, Event::UndeliveredFailed);
+            notify(&job.mailbox, Event::UndeliveredFailed);
         }
     }
 
@@ -161,7 +161,7 @@ impl Databases {
         for (job, list) in jobs.into_iter().zip(lists) {
             let Ok(list) = list else {
                 self.need_map.notify_one();
-                tell(&job.mailbox, Event::UndeliveredFailed);
+                notify(&job.mailbox, Event::UndeliveredFailed);
                 continue;
             };
             let listed = list.conversations.iter().map(|listed| listed.conversation);
@@ -195,7 +195,7 @@ impl Databases {
                 |position: &Position| (all && position.head > Seq(0)) || position.cursor < position.head;
             search.positions.extend(stand.position.filter(is_wanted));
         }
-        self.list_newcomers(name, &mut searches).await;
+        self.list_new_classes(name, &mut searches).await;
         searches.into_iter().for_each(Search::report);
     }
 
@@ -237,10 +237,10 @@ impl Databases {
         name: DatabaseName,
         searches: &[Search],
         mut queries: Vec<(usize, PositionQuery)>,
-    ) -> Vec<Stand> {
+    ) -> Vec<SearchResult> {
         let responds = self.skip_unchanged(&name, searches, &mut queries).await;
         let (places, queries): (Vec<usize>, Vec<PositionQuery>) = queries.into_iter().unzip();
-        let unread = |search: usize| Stand {
+        let unread = |search: usize| SearchResult {
             search,
             position: None,
             done: false,
@@ -276,7 +276,7 @@ impl Databases {
                 };
                 begun.push((stands.len(), begins));
             }
-            stands.push(Stand {
+            stands.push(SearchResult {
                 search: place,
                 position: Some(Position {
                     conversation: query.conversation,
@@ -288,7 +288,7 @@ impl Databases {
             });
         }
         let (places, begun): (Vec<usize>, Vec<CursorAdvance>) = begun.into_iter().unzip();
-        let cursors = self.begin_newcomers(&name, &begun).await;
+        let cursors = self.create_first_cursors(&name, &begun).await;
         for (place, cursor) in places.into_iter().zip(cursors) {
             let stand = &mut stands[place];
             stand.done = cursor.is_some();
@@ -317,7 +317,7 @@ impl Databases {
         name: &DatabaseName,
         read: impl FnOnce(Database) -> F,
     ) -> Option<T> {
-        if self.troubles.refuses_reads(name, crate::clock::now()) {
+        if self.health.refuses_reads(name, crate::clock::now()) {
             return None;
         }
         let database = self.store.database(name).ok()?;
@@ -329,7 +329,7 @@ impl Databases {
     }
 
     /// Adds new classes to their accounts' lists, once all their cursors exist.
-    async fn list_newcomers(&self, name: &DatabaseName, searches: &mut [Search]) {
+    async fn list_new_classes(&self, name: &DatabaseName, searches: &mut [Search]) {
         let newcomers = searches
             .iter_mut()
             .filter(|search| search.is_new && search.complete);

@@ -15,7 +15,7 @@ use crate::outbox::Stored;
 use crate::push::NoticeWrites;
 use crate::read;
 use crate::schema::{CONVERSATION, KEY_EPOCH, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
-use crate::statement::{Cell, Manner, Row};
+use crate::statement::{Cell, OnConflict, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -237,7 +237,7 @@ impl Transaction {
         let entries = std::mem::take(&mut writes.entries);
         self.note_changes(&MESSAGE, &entries);
         // Without a conflict clause, which would search each index twice.
-        self.write(&MESSAGE, entries, Manner::New).await?;
+        self.write(&MESSAGE, entries, OnConflict::New).await?;
         Box::pin(self.write_appended(writes)).await
     }
 

@@ -9,7 +9,7 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::read;
 use crate::schema::ATTACHMENT;
-use crate::statement::{Cell, Manner};
+use crate::statement::{Cell, OnConflict};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -118,7 +118,7 @@ impl Transaction {
         };
         let mut row = key.cells();
         row.extend([Cell::Number(0), Cell::bytes(&[]), Cell::Number(0)]);
-        self.write(&ATTACHMENT, vec![row], Manner::Upsert).await?;
+        self.write(&ATTACHMENT, vec![row], OnConflict::Upsert).await?;
         let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
         self.run(summary("DELETE", ATTACHMENT.name), &text, key.values())
             .await?;

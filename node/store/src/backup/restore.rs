@@ -226,7 +226,9 @@ impl Writer<'_> {
                     Change::Release => transaction.release_lease().await?,
                     Change::Reset => Box::pin(self.reset(transaction)).await?,
                     Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
-                    Change::Insert(table, rows) => transaction.upsert_quietly(table, rows.to_vec()).await?,
+                    Change::Insert(table, rows) => {
+                        transaction.upsert_unrecorded(table, rows.to_vec()).await?
+                    }
                     Change::Complete => Box::pin(self.complete(transaction)).await?,
                 }
                 Ok(())

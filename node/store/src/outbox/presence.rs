@@ -22,14 +22,14 @@ use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 /// The `target` of a marker row. The row counts as sent once the account has been reported as offline.
-const HELD_FOR_ONLINE: i64 = 3;
+const ONLINE_MARKER: i64 = 3;
 
 /// Indexes into the columns of `OUTBOX`.
 const SENT: usize = 3;
 const VERSION: usize = 6;
 
 /// The rows for one account's presence change.
-struct Told {
+struct PresenceRows {
     slot: Slot,
     epoch: Epoch,
     key: RowKey,
@@ -39,7 +39,7 @@ struct Told {
 }
 
 /// A stored marker row.
-struct Found {
+struct Marker {
     is_sent: bool,
     version: i64,
 }
@@ -54,12 +54,12 @@ impl Database {
         recipients: &[Recipient],
         at_ns: i64,
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
-        let told: &Vec<Told> = &accounts
+        let changes: &Vec<PresenceRows> = &accounts
             .iter()
-            .map(|(account, epoch)| self.told(account, *epoch, online, recipients, at_ns))
+            .map(|(account, epoch)| self.presence_rows(account, *epoch, online, recipients, at_ns))
             .collect::<Result<_, _>>()?;
         self.transact(Access::Write, async |transaction| {
-            transaction.put_presence(told, online).await
+            transaction.put_presence(changes, online).await
         })
         .await
     }
@@ -68,20 +68,20 @@ impl Database {
     pub async fn held_for_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction
-                .events_of(HELD_FOR_ONLINE, after.map(Event::position), limit)
+                .events_of(ONLINE_MARKER, after.map(Event::position), limit)
                 .await
         })
         .await
     }
 
-    fn told(
+    fn presence_rows(
         &self,
         account: &AccountId,
         epoch: Epoch,
         online: bool,
         recipients: &[Recipient],
         at_ns: i64,
-    ) -> Result<Told, StoreError> {
+    ) -> Result<PresenceRows, StoreError> {
         let slot = placement::slot(account.as_bytes());
         let key = self.keys().held_for_online(account);
         let happened = |online| Happened::Presence {
@@ -92,33 +92,37 @@ impl Database {
             let id = self.keys().presence_event(account, online, to.code(), at_ns);
             self.event_row(slot, id, to.code(), at_ns, &happened(online))
         });
-        Ok(Told {
+        Ok(PresenceRows {
             slot,
             epoch,
             key,
-            held: self.event_row(slot, key, HELD_FOR_ONLINE, at_ns, &happened(true))?,
+            held: self.event_row(slot, key, ONLINE_MARKER, at_ns, &happened(true))?,
             events: events.collect::<Result<_, _>>()?,
         })
     }
 }
 
 impl Transaction {
-    async fn put_presence(&mut self, told: &[Told], online: bool) -> Result<Vec<Admitted<bool>>, StoreError> {
-        let (admitted, found) = self.find_held(told).await?;
+    async fn put_presence(
+        &mut self,
+        changes: &[PresenceRows],
+        online: bool,
+    ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        let (admitted, found) = self.find_markers(changes).await?;
         let (mut held, mut events) = (Vec::new(), Vec::new());
-        let mut answers = Vec::with_capacity(told.len());
-        for (place, (told, admitted)) in told.iter().zip(admitted).enumerate() {
+        let mut answers = Vec::with_capacity(changes.len());
+        for (place, (changes, admitted)) in changes.iter().zip(admitted).enumerate() {
             let found = found.get(&place);
             let was_online = found.is_some_and(|found| !found.is_sent);
-            let is_news = admitted.map(|()| was_online != online);
-            if is_news == Ok(true) {
-                let mut row = told.held.clone();
+            let is_changed = admitted.map(|()| was_online != online);
+            if is_changed == Ok(true) {
+                let mut row = changes.held.clone();
                 row[SENT] = Cell::Number(i64::from(!online));
                 row[VERSION] = Cell::Number(found.map_or(0, |found| found.version) + 1);
                 held.push(row);
-                events.extend(told.events.iter().cloned());
+                events.extend(changes.events.iter().cloned());
             }
-            answers.push(is_news);
+            answers.push(is_changed);
         }
         if !held.is_empty() {
             self.upsert(&OUTBOX, held).await?;
@@ -128,23 +132,26 @@ impl Transaction {
     }
 
     /// Returns the stored markers by the index of their account.
-    async fn find_held(
+    async fn find_markers(
         &mut self,
-        told: &[Told],
-    ) -> Result<(Vec<Admitted<()>>, HashMap<usize, Found>), StoreError> {
-        let uses: Vec<_> = told.iter().map(|told| (told.slot, told.epoch)).collect();
+        changes: &[PresenceRows],
+    ) -> Result<(Vec<Admitted<()>>, HashMap<usize, Marker>), StoreError> {
+        let uses: Vec<_> = changes
+            .iter()
+            .map(|changes| (changes.slot, changes.epoch))
+            .collect();
         let (admitted, [rows]) = self
             .admit_and_read(&uses, Access::Write, |transaction, is_read| {
                 let mut keys = KeyRows::new();
-                for (place, told) in told.iter().enumerate().filter(|(place, _)| is_read(*place)) {
+                for (place, changes) in changes.iter().enumerate().filter(|(place, _)| is_read(*place)) {
                     let row = keys.row().number(place as i64);
-                    row.number(i64::from(told.slot.0)).bytes(&told.key);
+                    row.number(i64::from(changes.slot.0)).bytes(&changes.key);
                 }
-                [transaction.held_query(keys)]
+                [transaction.marker_query(keys)]
             })
             .await?;
         let found = rows.iter().map(|row| {
-            let found = Found {
+            let found = Marker {
                 is_sent: row.try_get_by_index::<i16>(1)? != 0,
                 version: row.try_get_by_index::<i64>(2)?,
             };
@@ -154,7 +161,7 @@ impl Transaction {
         Ok((admitted, found.map_err(|error| self.database.error(error))?))
     }
 
-    fn held_query(&self, keys: KeyRows) -> Option<Query> {
+    fn marker_query(&self, keys: KeyRows) -> Option<Query> {
         let columns = [
             KeyColumn::Number("place"),
             KeyColumn::Number("slot"),

@@ -22,7 +22,7 @@ use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{place, signed};
 use crate::schema::{OUTBOX, ROOM_MEMBER};
-use crate::statement::{Cell, Manner, Row, join, key_rows};
+use crate::statement::{Cell, OnConflict, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -238,7 +238,7 @@ impl Transaction {
             Engine::Sqlite | Engine::Postgres => EXTEND,
         };
         self.note_changes(&OUTBOX, &notices.0);
-        self.write(&OUTBOX, notices.0, Manner::Merge(clause))
+        self.write(&OUTBOX, notices.0, OnConflict::Merge(clause))
             .await
             .map(drop)
     }

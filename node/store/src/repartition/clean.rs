@@ -80,7 +80,7 @@ impl Move<'_> {
                 transaction.check_known_copies(&self.plan.operation.0).await?;
                 let finished = transaction.delete_range(self.range()).await?;
                 if finished {
-                    transaction.forget_checkpoints(&self.plan.operation.0).await?;
+                    transaction.delete_checkpoints(&self.plan.operation.0).await?;
                     transaction.delete_fence(fence.from).await?;
                 }
                 Ok(Done::Cleaned { finished })
@@ -153,7 +153,7 @@ impl Transaction {
         Ok(true)
     }
 
-    pub(super) async fn forget_checkpoints(&self, operation: &str) -> Result<(), StoreError> {
+    pub(super) async fn delete_checkpoints(&self, operation: &str) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_copy WHERE operation = ?";
         self.run(summary("DELETE", "tim_copy"), text, vec![operation.into()])
             .await?;

@@ -123,7 +123,7 @@ impl Move<'_> {
             .transact(Access::Write, async |transaction| {
                 self.hold_target(transaction).await?;
                 for (table, rows) in batches {
-                    transaction.upsert_quietly(table, rows.clone()).await?;
+                    transaction.upsert_unrecorded(table, rows.clone()).await?;
                 }
                 if let Some((table, checkpoint)) = checkpoint {
                     transaction

@@ -76,7 +76,7 @@ impl Move<'_> {
             transaction.carve(fence, plan.from, plan.until).await?;
         }
         // Left by an earlier repartition of the same name, they would make the copy skip rows.
-        transaction.forget_checkpoints(&plan.operation.0).await?;
+        transaction.delete_checkpoints(&plan.operation.0).await?;
         let incoming = Fence {
             from: plan.from,
             to: plan.until,
@@ -117,7 +117,7 @@ impl Move<'_> {
         };
         let finished = transaction.delete_range(overlap).await?;
         if finished {
-            transaction.forget_checkpoints(&other.operation).await?;
+            transaction.delete_checkpoints(&other.operation).await?;
         }
         Ok(finished)
     }

@@ -174,7 +174,7 @@ impl Move<'_> {
                 self.hold_target(transaction).await?;
                 transaction.delete_unchanged(table, &comparison.to_delete).await?;
                 transaction
-                    .upsert_quietly(table, comparison.to_write.clone())
+                    .upsert_unrecorded(table, comparison.to_write.clone())
                     .await
             })
             .await

@@ -12,7 +12,7 @@ use crate::error::StoreError;
 use crate::fence::Access;
 use crate::repartition::rows::{Behind, SlotRange};
 use crate::schema::{Kind, MOVING, Table};
-use crate::statement::{Manner, Row, piece};
+use crate::statement::{OnConflict, Row, piece};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -132,7 +132,8 @@ impl Transaction {
         let clause = format!("{conflict} {}", assignments.join(", "));
         while !rows.is_empty() {
             let rest = rows.split_off(piece(engine, &rows));
-            let (insert, values) = table.write(Manner::Merge(""), engine, std::mem::replace(&mut rows, rest));
+            let (insert, values) =
+                table.write(OnConflict::Merge(""), engine, std::mem::replace(&mut rows, rest));
             self.run(summary("INSERT", table.name), &(insert + &clause), values)
                 .await?;
         }

@@ -296,7 +296,7 @@ fn bytes_of(rows: &[Row]) -> usize {
 
 /// How a write treats existing rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum OnConflict {
     /// Rows with a lower version are overwritten. The others are unchanged.
     Upsert,
     /// They are unchanged. The number of affected rows shows how many were new.
@@ -307,7 +307,7 @@ pub(crate) enum Manner {
     Merge(&'static str),
 }
 
-impl Manner {
+impl OnConflict {
     /// Returns whether the caller needs the number of affected rows.
     pub(crate) fn counts(self) -> bool {
         self == Self::Absent
@@ -316,25 +316,30 @@ impl Manner {
 
 impl Table {
     /// Returns the statement that writes rows, and its parameters.
-    pub(crate) fn write(&self, manner: Manner, engine: Engine, rows: Vec<Row>) -> (String, Vec<Value>) {
+    pub(crate) fn write(
+        &self,
+        on_conflict: OnConflict,
+        engine: Engine,
+        rows: Vec<Row>,
+    ) -> (String, Vec<Value>) {
         let sources = match engine {
-            Engine::Sqlite if self.is_small() => return self.write_small(manner, rows),
+            Engine::Sqlite if self.is_small() => return self.write_small(on_conflict, rows),
             Engine::Postgres => arrays::select(self.columns),
             _ => self.placeholders(rows.len()),
         };
-        let text = match manner {
-            Manner::Upsert => self.upsert(engine, &sources),
-            Manner::Absent => self.insert_absent(engine, &sources),
+        let text = match on_conflict {
+            OnConflict::Upsert => self.upsert(engine, &sources),
+            OnConflict::Absent => self.insert_absent(engine, &sources),
             // The caller rolls back after any error. Without `OR FAIL`, SQLite copies every page that the statement changes.
-            Manner::New if engine == Engine::Sqlite => {
+            OnConflict::New if engine == Engine::Sqlite => {
                 format!(
                     "INSERT OR FAIL INTO {} ({}) {sources}",
                     self.name,
                     self.column_list()
                 )
             }
-            Manner::New => self.insert(&sources),
-            Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
+            OnConflict::New => self.insert(&sources),
+            OnConflict::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
         match engine {
             Engine::Postgres => (text, arrays::values(self.columns, rows)),
@@ -344,15 +349,15 @@ impl Table {
 
     /// Passes small rows as key rows, so that one text serves any number of them. SQLite runs several statements as one
     /// text, and the combinations would overflow the statement cache.
-    fn write_small(&self, manner: Manner, rows: Vec<Row>) -> (String, Vec<Value>) {
+    fn write_small(&self, on_conflict: OnConflict, rows: Vec<Row>) -> (String, Vec<Value>) {
         let (source, values) = row_source(Engine::Sqlite, self.columns, rows);
         // Without a `WHERE`, SQLite would parse `ON CONFLICT` as a join condition.
         let sources = format!("SELECT * FROM {source} WHERE true");
-        let text = match manner {
-            Manner::Upsert => self.upsert(Engine::Sqlite, &sources),
-            Manner::Absent => self.insert_absent(Engine::Sqlite, &sources),
-            Manner::New => self.insert(&sources),
-            Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
+        let text = match on_conflict {
+            OnConflict::Upsert => self.upsert(Engine::Sqlite, &sources),
+            OnConflict::Absent => self.insert_absent(Engine::Sqlite, &sources),
+            OnConflict::New => self.insert(&sources),
+            OnConflict::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
         (text, values)
     }

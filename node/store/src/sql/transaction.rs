@@ -20,7 +20,7 @@ use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
-use crate::statement::{Cell, MAX_FEW_ROWS, Manner, Row, piece};
+use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::store::Database;
 
 /// A statement's name in spans: `db.query.summary` of the OpenTelemetry conventions.
@@ -176,7 +176,7 @@ impl Transaction {
     /// being copied.
     pub(crate) async fn upsert(&mut self, table: &'static Table, rows: Vec<Row>) -> Result<(), StoreError> {
         self.note_changes(table, &rows);
-        self.write(table, rows, Manner::Upsert).await?;
+        self.write(table, rows, OnConflict::Upsert).await?;
         Ok(())
     }
 
@@ -192,7 +192,7 @@ impl Transaction {
         let expected = rows.len() as u64;
         if let Inner::Sqlite(_) = &self.inner {
             self.note_changes(table, &rows);
-            self.write(table, rows, Manner::New).await?;
+            self.write(table, rows, OnConflict::New).await?;
         } else if self.insert_absent(table, rows).await? != expected {
             // A constraint violation would abort a server's transaction with an engine error. Contention makes the
             // caller retry.
@@ -211,36 +211,36 @@ impl Transaction {
         rows: Vec<Row>,
     ) -> Result<u64, StoreError> {
         self.note_changes(table, &rows);
-        self.write(table, rows, Manner::Absent).await
+        self.write(table, rows, OnConflict::Absent).await
     }
 
     /// Writes rows without change records: the copies of a repartition, and the records themselves.
-    pub(crate) async fn upsert_quietly(
+    pub(crate) async fn upsert_unrecorded(
         &self,
         table: &'static Table,
         rows: Vec<Row>,
     ) -> Result<(), StoreError> {
         self.admit_copies(table, &rows).await?;
-        self.write_verbatim(table, rows, Manner::Upsert).await?;
+        self.write_verbatim(table, rows, OnConflict::Upsert).await?;
         Ok(())
     }
 
-    /// Writes rows. Returns the number of affected rows, which is complete only if [`Manner::counts`].
+    /// Writes rows. Returns the number of affected rows, which is complete only if [`OnConflict::counts`].
     pub(crate) async fn write(
         &self,
         table: &'static Table,
         mut rows: Vec<Row>,
-        manner: Manner,
+        on_conflict: OnConflict,
     ) -> Result<u64, StoreError> {
         self.use_active_key(table, &mut rows);
-        self.write_verbatim(table, rows, manner).await
+        self.write_verbatim(table, rows, on_conflict).await
     }
 
     async fn write_verbatim(
         &self,
         table: &'static Table,
         mut rows: Vec<Row>,
-        manner: Manner,
+        on_conflict: OnConflict,
     ) -> Result<u64, StoreError> {
         // One lock order for all writers, so that two batches cannot deadlock.
         rows.sort_unstable_by(|one, other| one[..table.key_columns].cmp(&other[..table.key_columns]));
@@ -248,10 +248,10 @@ impl Transaction {
         while !rows.is_empty() {
             let piece = piece(self.engine(), &rows);
             let rest = rows.split_off(piece);
-            let (text, values) = table.write(manner, self.engine(), std::mem::replace(&mut rows, rest));
+            let (text, values) = table.write(on_conflict, self.engine(), std::mem::replace(&mut rows, rest));
             let summary = summary("INSERT", table.name);
             // Large writes are not deferred, so that they do not stay in memory until the commit.
-            if manner.counts() || piece > MAX_FEW_ROWS {
+            if on_conflict.counts() || piece > MAX_FEW_ROWS {
                 touched += self.run(summary, &text, values).await?;
             } else {
                 self.run_later(summary, &text, values).await?;
@@ -310,7 +310,7 @@ impl Transaction {
                     ))
             });
             changes.dedup_by(|later, first| later[..3] == first[..3]);
-            self.upsert_quietly(&CHANGE, changes).await?;
+            self.upsert_unrecorded(&CHANGE, changes).await?;
         }
         let Self { inner, database, .. } = self;
         let span = database.statement_span(summary("COMMIT", ""));

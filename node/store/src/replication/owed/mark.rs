@@ -17,7 +17,7 @@ use crate::read;
 use crate::replication::CursorId;
 use crate::replication::rows::{place, signed};
 use crate::schema::{CONVERSATION, OWED};
-use crate::statement::{Cell, KeyRows, Manner, Row, join, key_rows};
+use crate::statement::{Cell, KeyRows, OnConflict, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -165,8 +165,12 @@ impl Transaction {
             Engine::MySql => WIDEN_MYSQL,
             Engine::Sqlite | Engine::Postgres => WIDEN,
         };
-        self.write(&OWED, marks.rows.into_values().collect(), Manner::Merge(clause))
-            .await?;
+        self.write(
+            &OWED,
+            marks.rows.into_values().collect(),
+            OnConflict::Merge(clause),
+        )
+        .await?;
         // A change record needs the row's new version, which the database has computed.
         let written: Vec<Row> = self.lock_owed(&copied).await?.into_values().collect();
         self.note_changes(&OWED, &written);

@@ -30,7 +30,7 @@ fn an_upsert_compares_versions_in_every_dialect() {
         });
         vec![cells.collect::<Row>(); count]
     };
-    let (postgres, values) = CONVERSATION.write(Manner::Upsert, Engine::Postgres, rows(2));
+    let (postgres, values) = CONVERSATION.write(OnConflict::Upsert, Engine::Postgres, rows(2));
     assert!(
         postgres.starts_with("INSERT INTO tim_conversation (slot, conversation,"),
         "{postgres}"
@@ -44,7 +44,7 @@ fn an_upsert_compares_versions_in_every_dialect() {
         "{postgres}"
     );
     assert_eq!(values.len(), CONVERSATION.columns.len());
-    let (mysql, _) = CONVERSATION.write(Manner::Upsert, Engine::MySql, rows(1));
+    let (mysql, _) = CONVERSATION.write(OnConflict::Upsert, Engine::MySql, rows(1));
     assert!(
         mysql.ends_with("version = IF(VALUES(version) > version, VALUES(version), version)"),
         "{mysql}"
@@ -61,11 +61,11 @@ fn sqlite_uses_one_text_for_any_number_of_small_rows() {
             Cell::Number(number),
         ]
     };
-    let (one, _) = TRIMMED.write(Manner::New, Engine::Sqlite, vec![row(1)]);
-    let (two, values) = TRIMMED.write(Manner::New, Engine::Sqlite, vec![row(1), row(2)]);
+    let (one, _) = TRIMMED.write(OnConflict::New, Engine::Sqlite, vec![row(1)]);
+    let (two, values) = TRIMMED.write(OnConflict::New, Engine::Sqlite, vec![row(1), row(2)]);
     assert_eq!(one, two);
     assert_eq!(values.len(), 1);
-    let (large, values) = MESSAGE.write(Manner::New, Engine::Sqlite, vec![vec![Cell::Nothing; 10]; 2]);
+    let (large, values) = MESSAGE.write(OnConflict::New, Engine::Sqlite, vec![vec![Cell::Nothing; 10]; 2]);
     assert!(large.contains("VALUES (?"), "{large}");
     assert_eq!(values.len(), 20);
 }

@@ -101,13 +101,13 @@ impl Held {
     async fn turn(&mut self, statement: Statement) -> Result<Response, DbErr> {
         let answered = self.run(statement).await;
         if answered.is_err() {
-            self.take_back().await;
+            self.roll_back_after_error().await;
         }
         answered
     }
 
     /// Rolls back after an error. The transaction is unusable afterwards.
-    async fn take_back(&mut self) {
+    async fn roll_back_after_error(&mut self) {
         let is_over = match self.connection.execute("ROLLBACK").await {
             Ok(_) => true,
             // `BEGIN` failed, or SQLite has rolled back by itself, as on a full disk.

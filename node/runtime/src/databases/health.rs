@@ -27,7 +27,7 @@ pub(super) enum Evidence {
     /// The server refuses connections, or its content is unusable. This needs action.
     Certain,
     /// One operation failed. The next may succeed.
-    MayPass,
+    Transient,
     /// Writes fail. Reads continue, and only a successful write clears it.
     OnlyWrites,
     /// The probe's write failed. Reads continue, and only a successful probe clears it.
@@ -53,7 +53,7 @@ impl Evidence {
             StoreError::DiskFull { .. } => Some(Self::OnlyWrites),
             StoreError::Unreachable { reason, .. } if reason.is_refusal() => Some(Self::Certain),
             // Only one connection may be broken or have timed out.
-            StoreError::Unreachable { .. } | StoreError::Timeout { .. } => Some(Self::MayPass),
+            StoreError::Unreachable { .. } | StoreError::Timeout { .. } => Some(Self::Transient),
             _ => Some(Self::Certain),
         }
     }
@@ -71,13 +71,13 @@ fn report_of(error: &StoreError) -> Report {
 
 /// How many operations on a database have succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Answers {
+pub(super) struct Successes {
     reads: u64,
     writes: u64,
 }
 
 #[derive(Debug)]
-struct Trouble {
+struct Failure {
     report: Report,
     /// The start of the failure.
     since: Moment,
@@ -88,27 +88,27 @@ struct Trouble {
 
 /// The current failure of each database.
 #[derive(Debug)]
-pub(super) struct Troubles {
+pub(super) struct DatabaseHealth {
     board: Arc<Board>,
-    troubles: Mutex<HashMap<DatabaseName, Trouble>>,
+    failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
     /// Reads and writes that succeeded, by database.
     answers: RwLock<HashMap<DatabaseName, [AtomicU64; 2]>>,
 }
 
-impl Troubles {
+impl DatabaseHealth {
     pub(super) fn new(board: Arc<Board>) -> Self {
         Self {
             board,
-            troubles: Mutex::default(),
+            failures: Mutex::default(),
             count: AtomicUsize::new(0),
             answers: RwLock::default(),
         }
     }
 
     /// Returns whether all databases are healthy.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         self.count.load(Ordering::Relaxed) == 0
     }
 
@@ -123,19 +123,19 @@ impl Troubles {
                 return;
             }
         };
-        let mut troubles = self.troubles.lock();
-        let known = troubles.get(database);
+        let mut failures = self.failures.lock();
+        let known = failures.get(database);
         let is_known_better = known.is_some_and(|known| match (known.evidence, evidence) {
             // A failed read does not show whether messages can be stored.
             (Evidence::Rejected, Evidence::Rejected) => !wrote,
-            (Evidence::Unwritable, _) | (Evidence::Certain, Evidence::MayPass) | (_, Evidence::Rejected) => {
-                true
-            }
+            (Evidence::Unwritable, _)
+            | (Evidence::Certain, Evidence::Transient)
+            | (_, Evidence::Rejected) => true,
             // A server that refuses connections also makes operations time out.
             _ => *error.cause() == causes::TIMEOUT && *known.report.cause() == causes::UNREACHABLE,
         });
         if !is_known_better {
-            self.raise(&mut troubles, database, report_of(error), evidence, now);
+            self.raise(&mut failures, database, report_of(error), evidence, now);
         }
     }
 
@@ -144,14 +144,14 @@ impl Troubles {
         &self,
         database: &DatabaseName,
         result: &Result<(), StoreError>,
-        before: Answers,
+        before: Successes,
         now: Moment,
     ) {
         let Err(error) = result else {
-            return self.clear_if(database, |trouble| match trouble.evidence {
+            return self.clear_if(database, |failure| match failure.evidence {
                 Evidence::OnlyWrites => false,
-                Evidence::Rejected => now.since_ms(trouble.last_probe) >= QUIET_MS,
-                Evidence::Certain | Evidence::MayPass | Evidence::Unwritable => true,
+                Evidence::Rejected => now.since_ms(failure.last_probe) >= QUIET_MS,
+                Evidence::Certain | Evidence::Transient | Evidence::Unwritable => true,
             });
         };
         let after = self.answers(database);
@@ -163,9 +163,9 @@ impl Troubles {
             }
             _ => Evidence::of(error).unwrap_or(Evidence::Certain),
         };
-        if evidence != Evidence::MayPass || after == before {
+        if evidence != Evidence::Transient || after == before {
             self.raise(
-                &mut self.troubles.lock(),
+                &mut self.failures.lock(),
                 database,
                 report_of(error),
                 evidence,
@@ -175,9 +175,9 @@ impl Troubles {
     }
 
     /// Records a failure that the connection manager has found.
-    pub(super) fn told(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
+    pub(super) fn record_failure(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
         self.raise(
-            &mut self.troubles.lock(),
+            &mut self.failures.lock(),
             database,
             report,
             evidence,
@@ -188,7 +188,7 @@ impl Troubles {
     /// Records a failure. It takes the locked map, so that the health registry stays consistent with it.
     fn raise(
         &self,
-        troubles: &mut HashMap<DatabaseName, Trouble>,
+        failures: &mut HashMap<DatabaseName, Failure>,
         database: &DatabaseName,
         report: Report,
         evidence: Evidence,
@@ -196,8 +196,8 @@ impl Troubles {
     ) {
         // Rejected statements do not count towards the time after which a timeout refuses messages.
         let continues =
-            |known: &&Trouble| (known.evidence == Evidence::Rejected) == (evidence == Evidence::Rejected);
-        let since = troubles
+            |known: &&Failure| (known.evidence == Evidence::Rejected) == (evidence == Evidence::Rejected);
+        let since = failures
             .get(database)
             .filter(continues)
             .map_or(now, |known| known.since);
@@ -206,14 +206,14 @@ impl Troubles {
             Evidence::Rejected if now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
             _ => Effect::Partial,
         };
-        let trouble = Trouble {
+        let failure = Failure {
             report: report.clone(),
             since,
             evidence,
             last_probe: now,
         };
-        troubles.insert(database.clone(), trouble);
-        self.count.store(troubles.len(), Ordering::Relaxed);
+        failures.insert(database.clone(), failure);
+        self.count.store(failures.len(), Ordering::Relaxed);
         self.board
             .raise(Place::Database(database.as_str().to_owned()), effect, report);
     }
@@ -221,32 +221,32 @@ impl Troubles {
     /// Records a successful operation.
     pub(super) fn answered(&self, database: &DatabaseName, wrote: bool) {
         self.count_answer(database, wrote);
-        self.clear_if(database, |trouble| match trouble.evidence {
-            Evidence::Certain | Evidence::MayPass => true,
+        self.clear_if(database, |failure| match failure.evidence {
+            Evidence::Certain | Evidence::Transient => true,
             Evidence::OnlyWrites | Evidence::Rejected => wrote,
             Evidence::Unwritable => false,
         });
     }
 
-    fn clear_if(&self, database: &DatabaseName, is_over: impl FnOnce(&Trouble) -> bool) {
-        if self.is_quiet() {
+    fn clear_if(&self, database: &DatabaseName, is_over: impl FnOnce(&Failure) -> bool) {
+        if self.is_healthy() {
             return;
         }
-        let mut troubles = self.troubles.lock();
-        if troubles.get(database).is_some_and(is_over) {
-            troubles.remove(database);
-            self.count.store(troubles.len(), Ordering::Relaxed);
+        let mut failures = self.failures.lock();
+        if failures.get(database).is_some_and(is_over) {
+            failures.remove(database);
+            self.count.store(failures.len(), Ordering::Relaxed);
             self.board.clear(&Place::Database(database.as_str().to_owned()));
         }
     }
 
     /// Clears the errors of the databases for which `keep` returns false.
     pub(super) fn retain(&self, keep: impl Fn(&DatabaseName) -> bool) {
-        let mut troubles = self.troubles.lock();
-        for (database, _) in troubles.extract_if(|database, _| !keep(database)) {
+        let mut failures = self.failures.lock();
+        for (database, _) in failures.extract_if(|database, _| !keep(database)) {
             self.board.clear(&Place::Database(database.as_str().to_owned()));
         }
-        self.count.store(troubles.len(), Ordering::Relaxed);
+        self.count.store(failures.len(), Ordering::Relaxed);
     }
 
     fn count_answer(&self, database: &DatabaseName, wrote: bool) {
@@ -260,11 +260,11 @@ impl Troubles {
     }
 
     /// Returns how many operations have succeeded. While the counts grow, the database is responding.
-    pub(super) fn answers(&self, database: &DatabaseName) -> Answers {
+    pub(super) fn answers(&self, database: &DatabaseName) -> Successes {
         let answers = self.answers.read();
         answers
             .get(database)
-            .map_or_else(Answers::default, |[reads, writes]| Answers {
+            .map_or_else(Successes::default, |[reads, writes]| Successes {
                 reads: reads.load(Ordering::Relaxed),
                 writes: writes.load(Ordering::Relaxed),
             })
@@ -272,41 +272,41 @@ impl Troubles {
 
     /// Returns the current error of a database, if any.
     pub(super) fn at(&self, database: &DatabaseName) -> Option<Report> {
-        self.troubles
+        self.failures
             .lock()
             .get(database)
-            .map(|trouble| trouble.report.clone())
+            .map(|failure| failure.report.clone())
     }
 
     /// Returns the error with which a write should fail at once. On a full disk, one write per [`PROBE_INTERVAL_MS`]
     /// passes.
     pub(super) fn refuses_writes(&self, database: &DatabaseName, now: Moment) -> Option<Report> {
-        let mut troubles = self.troubles.lock();
-        let trouble = troubles.get_mut(database)?;
-        let refuses = match trouble.evidence {
+        let mut failures = self.failures.lock();
+        let failure = failures.get_mut(database)?;
+        let refuses = match failure.evidence {
             Evidence::Certain => true,
-            Evidence::MayPass | Evidence::Unwritable => now.since_ms(trouble.since) >= REFUSE_AFTER_MS,
+            Evidence::Transient | Evidence::Unwritable => now.since_ms(failure.since) >= REFUSE_AFTER_MS,
             Evidence::Rejected => false,
-            Evidence::OnlyWrites if now.since_ms(trouble.last_probe) >= PROBE_INTERVAL_MS => {
-                trouble.last_probe = now;
+            Evidence::OnlyWrites if now.since_ms(failure.last_probe) >= PROBE_INTERVAL_MS => {
+                failure.last_probe = now;
                 false
             }
             Evidence::OnlyWrites => true,
         };
-        refuses.then(|| trouble.report.clone())
+        refuses.then(|| failure.report.clone())
     }
 
     /// Returns whether a read should fail at once. The probe detects the database's recovery.
     pub(super) fn refuses_reads(&self, database: &DatabaseName, now: Moment) -> bool {
-        if self.is_quiet() {
+        if self.is_healthy() {
             return false;
         }
-        let troubles = self.troubles.lock();
-        troubles
+        let failures = self.failures.lock();
+        failures
             .get(database)
-            .is_some_and(|trouble| match trouble.evidence {
+            .is_some_and(|failure| match failure.evidence {
                 Evidence::Certain => true,
-                Evidence::MayPass => now.since_ms(trouble.since) >= REFUSE_AFTER_MS,
+                Evidence::Transient => now.since_ms(failure.since) >= REFUSE_AFTER_MS,
                 Evidence::OnlyWrites | Evidence::Unwritable | Evidence::Rejected => false,
             })
     }
@@ -324,23 +324,19 @@ mod tests {
     #[test]
     fn disk_full_error_is_cleared_only_by_a_write() {
         let board = Arc::new(Board::default());
-        let troubles = Troubles::new(board.clone());
+        let health = DatabaseHealth::new(board.clone());
         let full = StoreError::DiskFull {
             database: database(),
             place: "/data/d0.db".to_owned(),
         };
-        troubles.failed(&database(), &full, true, crate::clock::now());
+        health.failed(&database(), &full, true, crate::clock::now());
         assert!(board.is_ready(), "reads go on");
-        assert!(!troubles.refuses_reads(&database(), crate::clock::now()));
-        assert!(
-            troubles
-                .refuses_writes(&database(), crate::clock::now())
-                .is_some()
-        );
-        troubles.answered(&database(), false);
-        assert!(troubles.at(&database()).is_some());
-        troubles.answered(&database(), true);
-        assert!(troubles.at(&database()).is_none() && troubles.is_quiet());
+        assert!(!health.refuses_reads(&database(), crate::clock::now()));
+        assert!(health.refuses_writes(&database(), crate::clock::now()).is_some());
+        health.answered(&database(), false);
+        assert!(health.at(&database()).is_some());
+        health.answered(&database(), true);
+        assert!(health.at(&database()).is_none() && health.is_healthy());
         assert!(board.reports().is_empty());
     }
 
@@ -354,19 +350,24 @@ mod tests {
     #[test]
     fn unknown_errors_are_reported_at_once_and_cost_readiness_when_no_write_succeeds() {
         let board = Arc::new(Board::default());
-        let troubles = Troubles::new(board.clone());
+        let health = DatabaseHealth::new(board.clone());
         let start = crate::clock::now();
-        troubles.failed(&database(), &rejected(), true, start);
+        health.failed(&database(), &rejected(), true, start);
         assert!(board.is_ready() && board.reports().len() == 1);
         let later = start.plus_ms(REFUSE_AFTER_MS);
-        troubles.failed(&database(), &rejected(), false, later);
+        health.failed(&database(), &rejected(), false, later);
         assert!(board.is_ready(), "failed reads do not count");
-        troubles.answered(&database(), false);
-        troubles.probed(&database(), &Ok(()), Answers::default(), later);
-        troubles.failed(&database(), &rejected(), true, later);
+        health.answered(&database(), false);
+        health.probed(&database(), &Ok(()), Successes::default(), later);
+        health.failed(&database(), &rejected(), true, later);
         assert!(!board.is_ready());
-        assert!(troubles.refuses_writes(&database(), later).is_none());
-        troubles.probed(&database(), &Ok(()), Answers::default(), later.plus_ms(QUIET_MS));
+        assert!(health.refuses_writes(&database(), later).is_none());
+        health.probed(
+            &database(),
+            &Ok(()),
+            Successes::default(),
+            later.plus_ms(QUIET_MS),
+        );
         assert!(
             board.reports().is_empty(),
             "an unready node gets no writes to recover by"
@@ -375,60 +376,60 @@ mod tests {
             database: database(),
             attempts: 6,
         };
-        troubles.failed(&database(), &locked, true, later);
+        health.failed(&database(), &locked, true, later);
         assert_eq!(board.reports().len(), 1);
-        troubles.answered(&database(), true);
+        health.answered(&database(), true);
         assert!(board.reports().is_empty());
     }
 
     #[test]
     fn failed_probe_is_cleared_only_by_a_probe_and_leaves_reads_alone() {
         let board = Arc::new(Board::default());
-        let troubles = Troubles::new(board.clone());
+        let health = DatabaseHealth::new(board.clone());
         let now = crate::clock::now();
-        troubles.probed(&database(), &Err(rejected()), Answers::default(), now);
-        troubles.answered(&database(), true);
+        health.probed(&database(), &Err(rejected()), Successes::default(), now);
+        health.answered(&database(), true);
         assert!(!board.is_ready());
         let later = now.plus_ms(REFUSE_AFTER_MS);
-        assert!(troubles.refuses_writes(&database(), later).is_some());
-        assert!(!troubles.refuses_reads(&database(), later));
-        troubles.probed(&database(), &Ok(()), Answers::default(), later);
+        assert!(health.refuses_writes(&database(), later).is_some());
+        assert!(!health.refuses_reads(&database(), later));
+        health.probed(&database(), &Ok(()), Successes::default(), later);
         assert!(board.is_ready());
     }
 
     #[test]
     fn slow_probe_is_no_outage_while_other_requests_succeed() {
-        let troubles = Troubles::new(Arc::default());
+        let health = DatabaseHealth::new(Arc::default());
         let slow = Err(StoreError::Timeout {
             database: database(),
             reason: DriverError::timeout(),
         });
-        let before = troubles.answers(&database());
-        troubles.answered(&database(), false);
-        troubles.probed(&database(), &slow, before, crate::clock::now());
-        assert!(troubles.is_quiet());
-        troubles.probed(
+        let before = health.answers(&database());
+        health.answered(&database(), false);
+        health.probed(&database(), &slow, before, crate::clock::now());
+        assert!(health.is_healthy());
+        health.probed(
             &database(),
             &slow,
-            troubles.answers(&database()),
+            health.answers(&database()),
             crate::clock::now(),
         );
-        assert!(!troubles.is_quiet());
+        assert!(!health.is_healthy());
     }
 
     #[test]
     fn timeout_costs_readiness_and_refuses_requests_only_if_it_lasts() {
         let board = Arc::new(Board::default());
-        let troubles = Troubles::new(board.clone());
+        let health = DatabaseHealth::new(board.clone());
         let silent = StoreError::Timeout {
             database: database(),
             reason: DriverError::timeout(),
         };
         let broken = Report::new(&causes::UNREACHABLE, "database d0 (db1:5432) does not answer");
         let meet: [&dyn Fn(); 2] = [
-            &|| troubles.failed(&database(), &silent, true, crate::clock::now()),
+            &|| health.failed(&database(), &silent, true, crate::clock::now()),
             &|| {
-                troubles.told(&database(), broken.clone(), Evidence::MayPass);
+                health.record_failure(&database(), broken.clone(), Evidence::Transient);
             },
         ];
         for hiccup in meet {
@@ -436,30 +437,30 @@ mod tests {
             assert!(!board.is_ready());
             let now = crate::clock::now();
             assert!(
-                troubles.refuses_writes(&database(), now).is_none(),
+                health.refuses_writes(&database(), now).is_none(),
                 "it may be over at once"
             );
             hiccup();
             let later = now.plus_ms(REFUSE_AFTER_MS);
-            assert!(troubles.refuses_writes(&database(), later).is_some());
-            assert!(troubles.refuses_reads(&database(), later));
-            troubles.answered(&database(), false);
+            assert!(health.refuses_writes(&database(), later).is_some());
+            assert!(health.refuses_reads(&database(), later));
+            health.answered(&database(), false);
             assert!(board.is_ready());
         }
     }
 
     #[test]
     fn refused_connections_fail_writes_at_once_despite_later_timeouts() {
-        let troubles = Troubles::new(Arc::default());
+        let health = DatabaseHealth::new(Arc::default());
         let refused = Report::new(&causes::UNREACHABLE, "database d0 (db1:5432) refuses connections");
-        troubles.told(&database(), refused.clone(), Evidence::Certain);
+        health.record_failure(&database(), refused.clone(), Evidence::Certain);
         let silent = StoreError::Timeout {
             database: database(),
             reason: DriverError::timeout(),
         };
-        troubles.failed(&database(), &silent, true, crate::clock::now());
+        health.failed(&database(), &silent, true, crate::clock::now());
         assert_eq!(
-            troubles.refuses_writes(&database(), crate::clock::now()),
+            health.refuses_writes(&database(), crate::clock::now()),
             Some(refused)
         );
     }

@@ -1,7 +1,7 @@
 //! One task per database: reads its DSN, opens and migrates it until that works, and then probes its health.
 
-use super::troubles::Evidence;
-use super::{Databases, figures};
+use super::health::Evidence;
+use super::{Databases, stats};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tim_store::{Database, Dsn, Limits, Retry, StoreError};
 
 /// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage of an idle
 /// database within five seconds.
-const CALM_INTERVAL: Duration = Duration::from_secs(2);
+const HEALTHY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A database that responds to neither the probe nor any request for this long is reported as timed out.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ type Finding = (Report, Evidence);
 
 /// The connection manager of one database.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct Manager {
     pub(super) name: DatabaseName,
     pub(super) dsn_file: PathBuf,
     pub(super) retry_interval: Duration,
@@ -31,7 +31,7 @@ pub(super) struct Keeper {
     pub(super) databases: Arc<Databases>,
 }
 
-impl Keeper {
+impl Manager {
     fn read_dsn(&self) -> Result<String, Report> {
         let text = std::fs::read_to_string(&self.dsn_file).map_err(|error| {
             let observed = format!(
@@ -70,7 +70,7 @@ impl Keeper {
         };
         self.remove_if_foreign(&error, used);
         let evidence = match Evidence::of(&error) {
-            Some(Evidence::MayPass) => Evidence::MayPass,
+            Some(Evidence::Transient) => Evidence::Transient,
             _ => Evidence::Certain,
         };
         Err((error.report(), evidence))
@@ -88,7 +88,7 @@ impl Keeper {
         loop {
             match Box::pin(self.open(used, was_refused)).await {
                 Ok(database) => return database,
-                Err((report, evidence)) => self.databases.told(&self.name, report, evidence),
+                Err((report, evidence)) => self.databases.record_failure(&self.name, report, evidence),
             }
             was_refused = used.is_none();
             tokio::time::sleep(self.retry_interval).await;
@@ -103,11 +103,11 @@ impl Keeper {
             if let Err(error) = Box::pin(self.probe(database)).await {
                 self.remove_if_foreign(&error, used);
             }
-            let troubled = self.databases.trouble_at(&self.name).is_some();
-            tokio::time::sleep(if troubled {
+            let is_failing = self.databases.trouble_at(&self.name).is_some();
+            tokio::time::sleep(if is_failing {
                 self.retry_interval
             } else {
-                CALM_INTERVAL
+                HEALTHY_INTERVAL
             })
             .await;
             if used.is_none() {
@@ -130,43 +130,43 @@ impl Keeper {
 
     /// Runs one probe to its end, so that the pool sees its timeout, but reports silence earlier.
     async fn probe(&self, database: &Database) -> Result<(), StoreError> {
-        let troubles = &self.databases.troubles;
-        let before = troubles.answers(&self.name);
+        let health = &self.databases.health;
+        let before = health.answers(&self.name);
         let mut probe = pin!(database.probe());
         let result = match within(SILENCE_MAX, probe.as_mut()).await {
             Some(result) => result,
             None => {
-                if troubles.answers(&self.name) == before && troubles.at(&self.name).is_none() {
+                if health.answers(&self.name) == before && health.at(&self.name).is_none() {
                     let (name, place, seconds) = (&self.name, database.place(), SILENCE_MAX.as_secs());
                     let observed = format!("database {name} ({place}) has not responded for {seconds} s");
-                    troubles.told(name, Report::new(&causes::TIMEOUT, observed), Evidence::MayPass);
+                    health.record_failure(name, Report::new(&causes::TIMEOUT, observed), Evidence::Transient);
                 }
                 probe.await
             }
         };
-        troubles.probed(&self.name, &result, before, crate::clock::now());
+        health.probed(&self.name, &result, before, crate::clock::now());
         result
     }
 }
 
 /// Opens a database and keeps it open until the task is aborted.
-pub(super) async fn keep(keeper: Keeper) {
+pub(super) async fn keep(manager: Manager) {
     let mut used = None;
-    let mut database = keeper.open_until_ready(&mut used, false).await;
+    let mut database = manager.open_until_ready(&mut used, false).await;
     // Before the database counts as open, so that the status of an open database always has its schema version.
-    figures::learn_schema(&keeper.databases, &keeper.name).await;
-    keeper.databases.is_open_now(&keeper.name);
-    let figures = figures::follow(Arc::clone(&keeper.databases), keeper.name.clone());
-    let health = async {
+    stats::learn_schema(&manager.databases, &manager.name).await;
+    manager.databases.is_open_now(&manager.name);
+    let stats = stats::follow(Arc::clone(&manager.databases), manager.name.clone());
+    let monitoring = async {
         loop {
-            keeper.monitor(&database, &mut used).await;
+            manager.monitor(&database, &mut used).await;
             let was_refused = used.is_none();
-            database = keeper.open_until_ready(&mut used, was_refused).await;
-            tracing::info!(database = %keeper.name, "database reopened");
+            database = manager.open_until_ready(&mut used, was_refused).await;
+            tracing::info!(database = %manager.name, "database reopened");
         }
     };
     tokio::select! {
-        () = Box::pin(figures) => {}
-        () = Box::pin(health) => {}
+        () = Box::pin(stats) => {}
+        () = Box::pin(monitoring) => {}
     }
 }

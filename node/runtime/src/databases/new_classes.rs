@@ -16,7 +16,7 @@ const CURSORS_PER_TRANSACTION: usize = 2_000;
 impl Databases {
     /// Creates the cursors of new classes. Returns the current position of each, because another session of the class
     /// may have been faster, or `None` if it failed.
-    pub(super) async fn begin_newcomers(
+    pub(super) async fn create_first_cursors(
         &self,
         name: &DatabaseName,
         begun: &[CursorAdvance],
@@ -92,6 +92,6 @@ impl Databases {
             from: newcomers,
             to: newcomers,
         };
-        self.begin_newcomers(name, &[begins]).await.pop().flatten()
+        self.create_first_cursors(name, &[begins]).await.pop().flatten()
     }
 }

@@ -9,13 +9,13 @@ use tim_core::id::DatabaseName;
 use tim_store::StoreError;
 
 /// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
-const FIGURE_LIMIT: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 const SIZE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Statistics of a database. A field is `None` until its query has succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct DatabaseStats {
     pub size_bytes: Option<u64>,
     /// The schema version.
     pub schema: Option<u64>,
@@ -25,27 +25,27 @@ pub struct Figures {
 
 /// Statistics by database.
 #[derive(Debug, Default)]
-pub(super) struct KnownFigures(RwLock<HashMap<DatabaseName, Figures>>);
+pub(super) struct StatsCache(RwLock<HashMap<DatabaseName, DatabaseStats>>);
 
-impl KnownFigures {
-    fn of(&self, name: &DatabaseName) -> Figures {
+impl StatsCache {
+    fn of(&self, name: &DatabaseName) -> DatabaseStats {
         self.0.read().get(name).copied().unwrap_or_default()
     }
 
-    fn change(&self, name: &DatabaseName, change: impl FnOnce(&mut Figures)) {
+    fn change(&self, name: &DatabaseName, change: impl FnOnce(&mut DatabaseStats)) {
         change(self.0.write().entry(name.clone()).or_default());
     }
 }
 
 impl Databases {
     /// Returns the latest statistics of a database.
-    pub fn figures(&self, name: &DatabaseName) -> Figures {
-        self.figures.of(name)
+    pub fn figures(&self, name: &DatabaseName) -> DatabaseStats {
+        self.stats.of(name)
     }
 }
 
 /// Logs a failed query. It does not affect the database's health, which the probe reports.
-fn told<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T> {
+fn ok_or_log<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T> {
     answer
         .inspect_err(|error| tracing::debug!(database = %name, %error, "a figure stays unknown"))
         .ok()
@@ -54,21 +54,21 @@ fn told<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T> {
 /// Reads the schema version of a migrated database.
 pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     if let Ok(database) = databases.store.database(name) {
-        let schema = told(name, database.schema_number(FIGURE_LIMIT).await);
-        databases.figures.change(name, |figures| figures.schema = schema);
+        let schema = ok_or_log(name, database.schema_number(QUERY_TIMEOUT).await);
+        databases.stats.change(name, |stats| stats.schema = schema);
     }
 }
 
 /// Polls the statistics of an open database until it is closed.
 pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
-    let known = &databases.figures;
+    let known = &databases.stats;
     if let Ok(database) = databases.store.database(&name) {
-        let messages = told(&name, database.message_count(FIGURE_LIMIT).await).flatten();
-        known.change(&name, |figures| figures.messages = messages);
+        let messages = ok_or_log(&name, database.message_count(QUERY_TIMEOUT).await).flatten();
+        known.change(&name, |stats| stats.messages = messages);
     }
     loop {
         let size_bytes = size(&databases, &name).await;
-        known.change(&name, |figures| figures.size_bytes = size_bytes);
+        known.change(&name, |stats| stats.size_bytes = size_bytes);
         tokio::time::sleep(SIZE_INTERVAL).await;
     }
 }
@@ -79,7 +79,7 @@ async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
         return None;
     }
     let database = databases.store.database(name).ok()?;
-    told(name, database.size_bytes(FIGURE_LIMIT).await)
+    ok_or_log(name, database.size_bytes(QUERY_TIMEOUT).await)
 }
 
 #[cfg(test)]
@@ -88,12 +88,12 @@ mod tests {
 
     #[test]
     fn statistics_start_unknown_and_change_independently() {
-        let known = KnownFigures::default();
+        let known = StatsCache::default();
         let name = DatabaseName::new("d0").unwrap();
-        assert_eq!(known.of(&name), Figures::default());
-        known.change(&name, |figures| figures.schema = Some(1));
-        known.change(&name, |figures| figures.size_bytes = Some(4_096));
-        let expected = Figures {
+        assert_eq!(known.of(&name), DatabaseStats::default());
+        known.change(&name, |stats| stats.schema = Some(1));
+        known.change(&name, |stats| stats.size_bytes = Some(4_096));
+        let expected = DatabaseStats {
             size_bytes: Some(4_096),
             schema: Some(1),
             messages: None,
