@@ -3,7 +3,9 @@
 use super::{Databases, SESSIONS_PER_QUERY_MAX};
 use std::collections::HashMap;
 use tim_catalogue::Report;
+use tim_core::conversation::FenceRefusal;
 use tim_core::id::{DatabaseName, Epoch, Slot};
+use tim_core::placement;
 use tim_store::{Admitted, Database, StoreError};
 
 /// Attempts of an operation that a fence refuses.
@@ -72,7 +74,7 @@ impl Databases {
     where
         F: Future<Output = Result<T, StoreError>> + Send,
     {
-        self.at_slot(tim_core::placement::slot(id), wrote, operation)
+        self.at_slot(placement::slot(id), wrote, operation)
     }
 
     /// [`Self::at`] for a slot.
@@ -88,21 +90,11 @@ impl Databases {
         let mut attempt = 0;
         loop {
             attempt += 1;
-            let (name, epoch): (DatabaseName, Epoch) = {
-                let map = self.map.load();
-                let range = map.range_of(slot);
-                (range.database.clone(), range.epoch)
-            };
-            let database = self.database(&name)?;
-            let result = operation(database, epoch).await;
+            let (name, epoch) = self.place_slot(slot);
+            let result = operation(self.database(&name)?, epoch).await;
             self.note(&name, &result, wrote);
             match result {
-                Err(StoreError::FenceRefused { .. }) if attempt < MAP_ATTEMPTS => {
-                    tokio::time::sleep(std::time::Duration::from_millis(crate::random::jittered_ms(
-                        MAP_WAIT_MS,
-                    )))
-                    .await;
-                }
+                Err(StoreError::FenceRefused { .. }) if attempt < MAP_ATTEMPTS => wait_for_map().await,
                 result => return result.map_err(|error| error.report()),
             }
         }
@@ -151,18 +143,11 @@ impl Databases {
         K: Clone,
         F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
     {
+        let slots: Vec<Slot> = keys.iter().map(|key| placement::slot(bytes(key))).collect();
         let mut answers: Vec<Option<T>> = keys.iter().map(|_| None).collect();
-        let mut missing: Vec<usize> = (0..keys.len()).collect();
-        let mut attempt = 0;
-        while !missing.is_empty() {
-            attempt += 1;
-            let mut by_database: HashMap<DatabaseName, Vec<(usize, Epoch)>> = HashMap::new();
-            for place in missing.drain(..) {
-                let (name, epoch) = self.place(bytes(&keys[place]));
-                by_database.entry(name).or_default().push((place, epoch));
-            }
-            let mut refused = None;
-            for (name, places) in by_database {
+        let mut pending = Pending::new(slots);
+        while !pending.missing.is_empty() {
+            for (name, places) in pending.next_attempt(self) {
                 for places in places.chunks(keys_per_query) {
                     let asked = places.iter().map(|(place, epoch)| (keys[*place].clone(), *epoch));
                     let result = query(self.database(&name)?, asked.collect()).await;
@@ -171,29 +156,66 @@ impl Databases {
                     for ((place, _), answer) in places.iter().zip(found) {
                         match answer {
                             Ok(answer) => answers[*place] = Some(answer),
-                            Err(fenced) => {
-                                missing.push(*place);
-                                refused = Some((name.clone(), *place, fenced));
-                            }
+                            Err(refused) => pending.refuse(*place, &name, refused),
                         }
                     }
                 }
             }
-            if let Some((database, place, refused)) = refused {
+            if let Some(refusal) = pending.refusal.take() {
                 self.need_map.notify_one();
-                if attempt >= MAP_ATTEMPTS {
-                    let slot = tim_core::placement::slot(bytes(&keys[place]));
-                    let refused = StoreError::FenceRefused {
-                        database,
-                        slot,
-                        refused,
-                    };
-                    return Err(refused.report());
+                if pending.attempts >= MAP_ATTEMPTS {
+                    return Err(refusal.report());
                 }
-                let wait = crate::random::jittered_ms(MAP_WAIT_MS);
-                tokio::time::sleep(std::time::Duration::from_millis(wait)).await;
+                wait_for_map().await;
             }
         }
         Ok(answers.into_iter().flatten().collect())
     }
+}
+
+/// The retry state of [`Databases::in_chunks`]. It is not generic, so it is compiled once.
+struct Pending {
+    slots: Vec<Slot>,
+    /// The indexes of the keys that have no result yet.
+    missing: Vec<usize>,
+    attempts: u32,
+    /// The last refusal of the current attempt.
+    refusal: Option<StoreError>,
+}
+
+impl Pending {
+    fn new(slots: Vec<Slot>) -> Self {
+        Self {
+            missing: (0..slots.len()).collect(),
+            slots,
+            attempts: 0,
+            refusal: None,
+        }
+    }
+
+    /// Takes the missing keys, and groups their indexes and epochs by database.
+    fn next_attempt(&mut self, databases: &Databases) -> HashMap<DatabaseName, Vec<(usize, Epoch)>> {
+        self.attempts += 1;
+        let mut by_database: HashMap<_, Vec<_>> = HashMap::new();
+        for index in self.missing.drain(..) {
+            let (name, epoch) = databases.place_slot(self.slots[index]);
+            by_database.entry(name).or_default().push((index, epoch));
+        }
+        by_database
+    }
+
+    fn refuse(&mut self, index: usize, database: &DatabaseName, refused: FenceRefusal) {
+        self.missing.push(index);
+        self.refusal = Some(StoreError::FenceRefused {
+            database: database.clone(),
+            slot: self.slots[index],
+            refused,
+        });
+    }
+}
+
+#[crate::boxed]
+async fn wait_for_map() {
+    let wait = crate::random::jittered_ms(MAP_WAIT_MS);
+    tokio::time::sleep(std::time::Duration::from_millis(wait)).await;
 }

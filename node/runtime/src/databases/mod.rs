@@ -68,7 +68,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tim_catalogue::Report;
 use tim_core::change::Change;
-use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq};
+use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Slot};
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
 use tokio::sync::{Notify, Semaphore};
@@ -201,8 +201,12 @@ impl Databases {
 
     /// Returns the database that holds an ID, and the epoch of its range.
     fn place(&self, id: &[u8]) -> (DatabaseName, Epoch) {
+        self.place_slot(tim_core::placement::slot(id))
+    }
+
+    fn place_slot(&self, slot: Slot) -> (DatabaseName, Epoch) {
         let map = self.map.load();
-        let range = map.range_of_id(id);
+        let range = map.range_of(slot);
         (range.database.clone(), range.epoch)
     }
 

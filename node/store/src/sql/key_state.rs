@@ -68,6 +68,7 @@ impl Database {
 impl Transaction {
     /// Fails unless a value with an unknown key is really corrupt. Scans take no fence, and may discard corrupt rows.
     /// `keys_before` is the size of the ring when the transaction began.
+    #[tim_macros::boxed]
     pub(crate) async fn rule_out_missing_key(&self, keys_before: u32) -> Result<(), StoreError> {
         if self.check_key_state().await?.required > keys_before {
             return Err(StoreError::Contention {

@@ -60,7 +60,7 @@ impl Transaction {
         }
         let fences = self.fences_ahead(uses);
         let all = std::iter::once(fences).chain(queries(self, &|_| true));
-        let mut answers = self.rows_together(all).await?.into_iter();
+        let mut answers = self.rows_together(all.collect()).await?.into_iter();
         self.hold(&answers.next().unwrap_or_default())?;
         let answers = std::array::from_fn(|_| answers.next().unwrap_or_default());
         Ok((self.admit(uses, access).await?, answers))
@@ -74,10 +74,8 @@ impl Transaction {
         }
     }
 
-    async fn rows_together(
-        &self,
-        queries: impl IntoIterator<Item = Option<Query>>,
-    ) -> Result<Vec<Vec<QueryResult>>, StoreError> {
+    #[tim_macros::boxed]
+    async fn rows_together(&self, queries: Vec<Option<Query>>) -> Result<Vec<Vec<QueryResult>>, StoreError> {
         let (mut texts, mut values, mut is_sent) = (Vec::new(), Vec::new(), Vec::new());
         for query in queries {
             is_sent.push(query.is_some());

@@ -1,5 +1,8 @@
 //! A transaction on one database. It runs statements with timeouts and spans, holds fences, records changes for a
 //! repartition, and reports when the outcome of its commit is unknown.
+//!
+//! The methods that every operation awaits are boxed. Otherwise each crate that calls the store would compile them again, and
+//! prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
 mod sqlite;
@@ -58,6 +61,7 @@ impl Transaction {
     }
 
     /// Runs a query with `?` as placeholders.
+    #[tim_macros::boxed]
     pub(crate) async fn rows(
         &self,
         summary: Summary,
@@ -128,6 +132,7 @@ impl Transaction {
     }
 
     /// Runs a statement and returns the number of affected rows.
+    #[tim_macros::boxed]
     pub(crate) async fn run(
         &self,
         summary: Summary,
@@ -151,12 +156,14 @@ impl Transaction {
     }
 
     /// Runs statements without preparing them.
+    #[tim_macros::boxed]
     pub(crate) async fn run_plain(&self, summary: Summary, text: &str) -> Result<(), StoreError> {
         let statement = Statement::from_string(self.database.backend(), text);
         self.traced(summary, statement).await.map(drop)
     }
 
     /// Fails with [`StoreError::ReadOnly`] if the server has become read-only.
+    #[tim_macros::boxed]
     pub(crate) async fn check_writable(&self) -> Result<(), StoreError> {
         let Inner::Server(lease) = &self.inner else {
             return Ok(());
@@ -236,6 +243,7 @@ impl Transaction {
         self.write_verbatim(table, rows, on_conflict).await
     }
 
+    #[tim_macros::boxed]
     async fn write_verbatim(
         &self,
         table: &'static Table,
@@ -290,6 +298,7 @@ impl Transaction {
     ///
     /// # Errors
     /// [`StoreError::CommitInDoubt`] if the response was lost. After any other error, nothing was changed.
+    #[tim_macros::boxed]
     pub(crate) async fn commit(mut self) -> Result<(), StoreError> {
         let changes = std::mem::take(&mut self.changes);
         if !changes.is_empty() {
@@ -323,6 +332,7 @@ impl Transaction {
     }
 
     /// Rolls back. Nothing is changed, even if that fails.
+    #[tim_macros::boxed]
     pub(crate) async fn rollback(self) {
         let Self { inner, database, .. } = self;
         let rolled_back = match inner {
@@ -373,6 +383,7 @@ impl Database {
     }
 
     /// Begins a transaction at an isolation level. On SQLite every transaction reads one snapshot.
+    #[tim_macros::boxed]
     pub(crate) async fn begin_isolated(
         &self,
         access: Access,
@@ -382,7 +393,7 @@ impl Database {
         let span = self.statement_span(summary("BEGIN", ""));
         let inner = match &self.inner.connections {
             Connections::Server(pool) => {
-                let begun = Box::pin(pool.begin(isolation)).instrument(span).await;
+                let begun = pool.begin(isolation).instrument(span).await;
                 Inner::Server(Mutex::new(begun.map_err(|error| self.driver_error(error))?))
             }
             Connections::Sqlite(pools) => {
@@ -448,7 +459,7 @@ impl Database {
         // An error drops the transaction, which rolls it back before the connection is reused.
         let value = work.run(&mut transaction).await?;
         if unknown_keys() != unknown_before {
-            Box::pin(transaction.rule_out_missing_key(keys_before)).await?;
+            transaction.rule_out_missing_key(keys_before).await?;
         }
         match access {
             Access::Write => transaction.commit().await?,

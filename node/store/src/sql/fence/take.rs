@@ -29,6 +29,7 @@ impl Transaction {
     /// Takes the fences of all slots in shared mode until the transaction ends, and checks each use.
     ///
     /// Returns one result per use, in order. The caller must skip the refused uses; the others may proceed.
+    #[tim_macros::boxed]
     pub(crate) async fn admit(
         &mut self,
         uses: &[(Slot, Epoch)],
@@ -78,6 +79,7 @@ impl Transaction {
     }
 
     /// Takes the fences over slots in shared mode until the transaction ends. Slots without a fence are skipped.
+    #[tim_macros::boxed]
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
         for _ in 0..=MAX_LAYOUT_READS {
             let layout = self.database.layout();

@@ -40,6 +40,7 @@ impl Backoff {
     }
 
     /// Waits until the next attempt may begin, or returns the error if there is none.
+    #[tim_macros::boxed]
     pub(crate) async fn next(&mut self, database: &Database, error: StoreError) -> Result<(), StoreError> {
         self.attempts += 1;
         match error {
