@@ -350,14 +350,6 @@ impl Transfer {
         encode(self).into()
     }
 
-    /// Returns the origin of an encoded event that this cluster has verified before.
-    #[must_use]
-    pub fn origin_of(encoded: &[u8]) -> Option<ClusterId> {
-        // The header comes first, so the body is not decoded.
-        let (header, _body) = postcard::take_from_bytes::<&[u8]>(encoded.get(1..)?).ok()?;
-        Some(Header::from_stored(header).ok()?.origin)
-    }
-
     /// Returns a stored event as a shipper reads it: the submission that was merged, with the encoded transfer as its body.
     ///
     /// # Errors
