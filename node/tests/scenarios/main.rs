@@ -88,7 +88,6 @@ mod conversations {
     mod second_device;
     mod shared_cursors;
     mod streams;
-    mod two_accounts;
 }
 
 mod hostility {

@@ -21,7 +21,7 @@ statements!(
     "8.3" "a login returns the account, server and connection IDs" => a_login,
     "8.3" "a second login on a socket is acknowledged and changes nothing" => a_second_login,
     "8.3" "a wrong password gets 4105 and the socket stays open" => a_wrong_password,
-    "8.3" "a token logs in once without a name, as a number, digits or text" => tokens_log_in,
+    "8.3" "a token logs in once, as a number, digits or text, with or without its name" => tokens_log_in,
     "8.3" "an unknown token gets 4115" => no_token,
     "8.3" "a token with another name gets 4115" => token_with_another_name,
     "8.3" "malformed credentials get 4104" => unreadable_credentials,
@@ -58,9 +58,11 @@ async fn a_name_that_is_taken(stage: &Stage) {
 
 async fn empty_credentials(stage: &Stage) {
     let name = stage.name("alice");
-    for (name, password) in [(name.as_str(), ""), ("", "secret")] {
+    for (name, password, field) in [(name.as_str(), "", "auth.pwd"), ("", "secret", "auth.")] {
         let ack = post(stage, Command::Register, &raw::auth(name, password)).await;
         assert_eq!(refusal(&ack), 4104, "{name:?} {password:?}");
+        let info = ack.error.unwrap().info.unwrap();
+        assert!(info.starts_with(&format!("TIM-P104 {field}")), "{info}");
     }
 }
 
@@ -233,7 +235,7 @@ async fn a_wrong_password(stage: &Stage) {
 async fn tokens_log_in(stage: &Stage) {
     let id = stage.register("alice").await;
     let auth = raw::auth(&stage.name("alice"), "secret");
-    for form in 0..3 {
+    for form in 0..4 {
         let given = post(stage, Command::Token, &auth).await;
         let number = given.t.unwrap();
         let token = match form {
@@ -241,9 +243,16 @@ async fn tokens_log_in(stage: &Stage) {
             1 => Token::Text(number.to_string()),
             _ => Token::Text(given.n.unwrap()),
         };
+        // tim 2.1 clients also send the name and the domain.
+        let named = if form == 3 {
+            raw::auth(&stage.name("alice"), "")
+        } else {
+            TimAuth::default()
+        };
         let by_token = TimAuth {
             token: Some(token),
-            ..TimAuth::default()
+            pwd: None,
+            ..named
         };
         let (ack, _client) = log_in(stage, &by_token).await;
         assert_eq!((ack.ok, ack.n.as_ref()), (true, Some(&id)), "form {form}");

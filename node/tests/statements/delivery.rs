@@ -4,7 +4,7 @@ use super::stage::{DIRECT_HISTORY, Person, SHARED_CLASSES, Stage, history, numbe
 use super::statements;
 use std::time::Duration;
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct};
+use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct};
 
 statements!(
     "8.7" "a pipelined query sees the preceding change" => pipelined_requests,
@@ -181,6 +181,7 @@ async fn send_while_offline(alice: &mut Person, bob: Person, count: usize) -> Ve
 
 async fn batches(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
+    let id = bob.id.clone();
     let mids = send_while_offline(&mut alice, bob, 23).await;
     let mut bob = stage.connect(stage.far()).await;
     bob.login(&stage.name("bob"), "secret").await;
@@ -211,11 +212,14 @@ async fn batches(stage: &Stage) {
     assert_eq!(sizes, [10, 10, 3]);
     let found: Vec<i64> = waited.iter().filter_map(|message| message.mid).collect();
     assert_eq!(found, mids);
-    for message in waited {
+    for (number, message) in waited.into_iter().enumerate() {
+        assert_eq!(message.data_string, Some(number.to_string()));
         assert_eq!(message.is_offline, Some(true));
-        let from = message.from_tid.unwrap();
-        assert_eq!((from.node.as_str(), &from.resource), (alice.id.as_str(), &None));
+        assert_eq!(message.from_tid, Some(Tid::of(alice.id.as_str())));
     }
+    alice.says(&id, "live").await;
+    assert_eq!(bob.message().await.data_string.as_deref(), Some("live"));
+    assert_eq!(bob.offline().await, [], "everything is confirmed");
 }
 
 async fn a_notice_waits(stage: &Stage) {
@@ -309,6 +313,7 @@ async fn history_by_number(stage: &Stage) {
     let from_the_third = with(&alice.id, mids[2], 2);
     assert_eq!(numbers(&bob.pull(&from_the_third).await), mids[2..4]);
     assert_eq!(numbers(&bob.pull(&with(&alice.id, 0, 1_000_000)).await), mids);
+    assert_eq!(numbers(&bob.pull(&with(&alice.id, 1_000_000, 1_000)).await), mids);
 }
 
 async fn history_has_pages(stage: &Stage) {

@@ -132,14 +132,20 @@ async fn a_ping_is_echoed(stage: &Stage) {
 
 async fn encodings_mix(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
+    let mut tablet = stage.login_in_other_encoding(stage.near(), "bob").await;
     for encoding in Encoding::ALL {
         let mut message = TimMessage::direct(&bob.id, operation::NORMAL);
-        message.data_string = Some("either way".to_owned());
+        message.data_string = Some("either way 哈".to_owned());
         let frame = client_frame(Command::Message, encoding, &message.encode_payload(encoding));
         alice.send(frame).await;
         // The echo has the encoding of the login.
-        assert_eq!(alice.message().await.data_string.as_deref(), Some("either way"));
-        assert_eq!(bob.message().await.data_string.as_deref(), Some("either way"));
+        let echo = alice.message().await;
+        assert_eq!(echo.data_string, message.data_string);
+        for device in [&mut *bob, &mut tablet] {
+            let delivered = device.message().await;
+            assert_eq!(delivered.data_string, message.data_string);
+            assert_eq!((delivered.id, delivered.mid), (echo.id, echo.mid));
+        }
     }
 }
 

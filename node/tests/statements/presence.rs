@@ -60,11 +60,12 @@ async fn nobody_named(stage: &Stage) {
         to_tid: Some(Tid::of("9Du8P7srDKT")),
         ..at_the_sea()
     };
-    let to_an_empty_id = TimPresence {
-        to_list: Some(vec![String::new()]),
+    let to_list = |id: &str| TimPresence {
+        to_list: Some(vec![id.to_owned()]),
         ..at_the_sea()
     };
-    for (place, presence) in [at_the_sea(), to_nobody, to_an_empty_id].iter().enumerate() {
+    let presences = [at_the_sea(), to_nobody, to_list(""), to_list("9Du8P7srDKT")];
+    for (place, presence) in presences.iter().enumerate() {
         assert_eq!(
             alice.is_refused(Command::Presence, presence).await,
             4106,
@@ -96,7 +97,12 @@ async fn all_friends(stage: &Stage) {
     let mut carol = stage.person(stage.far(), "carol").await;
     alice.send_struct(Command::BroadcastPresence, &at_the_sea()).await;
     let seen = bob.presence().await;
-    assert_eq!((seen.id, seen.offline), (None, None));
+    assert_eq!(
+        (seen.status.as_deref(), seen.sub_status),
+        (Some("at the sea"), Some(1))
+    );
+    assert_eq!(seen.to_tid, Some(Tid::of(bob.id.as_str())));
+    assert_eq!((seen.id, seen.offline, seen.to_list), (None, None, None));
     assert_eq!(seen.from_tid.unwrap().node, alice.id);
     carol.has_nothing_of(Command::Presence).await;
 }
@@ -104,7 +110,14 @@ async fn all_friends(stage: &Stage) {
 async fn the_last_session(stage: &Stage) {
     /// Longer than an account may be absent before it is reported offline.
     const ABSENT: Duration = Duration::from_secs(6);
-    let (alice, mut bob) = stage.friends().await;
+    let (mut alice, mut bob) = stage.friends().await;
+    let mut carol = stage.person(stage.far(), "carol").await;
+    let to_carol = TimPresence {
+        to_tid: Some(Tid::of(carol.id.as_str())),
+        ..at_the_sea()
+    };
+    alice.send_struct(Command::Presence, &to_carol).await;
+    carol.presence().await;
     let id = alice.id.clone();
     let second = stage.login(stage.near(), "alice").await;
     alice.leaves().await;
@@ -120,4 +133,8 @@ async fn the_last_session(stage: &Stage) {
         (true, Some(Tid::of(bob.id.as_str())))
     );
     bob.has_nothing_of(Command::Presence).await;
+    assert!(
+        carol.silent(Command::Presence, Duration::from_millis(200)).await,
+        "a non-friend"
+    );
 }

@@ -21,13 +21,16 @@ statements!(
     "12.8" "creating a room needs topic and type, and returns its ID" => new_room,
     "12.9" "an open room is joined at once" => joining_an_open_room,
     "12.9" "an application to a private room reaches its leaders, and one of them accepts it" => applying,
+    "12.9" "a repeated application gets 4101 until a leader has rejected it" => applying_again,
     "12.9" "joining gets 4101 for a member, 4110 if banned, and 4104 for an unknown room" => not_joining,
     "12" "room notices are delivered offline" => notices_wait,
+    "12" "a failed room operation gets an ack that names it, and most get a second, bare one" => failed_operations,
     "12.11" "a rejected applicant is notified; rejecting gets 4109 without an application and 4103 for a member" => refusing,
     "12.12" "an added account is notified, and adding needs permission" => pulling,
     "12.12" "adding to a cancelled room gets 4108" => pulling_into_a_cancelled_room,
     "12.13" "a removed manager returns as an ordinary member" => a_lost_role,
     "12.13" "leaders remove a member, who is notified" => kicking,
+    "12.13" "a former member gets no later message, and one that joins gets no earlier one" => former_members,
     "12.14" "blocking a room leaves it and prevents being added" => blocking,
     "12.15" "a banned member is removed silently and cannot return" => banning,
     "12.16" "a member can leave, but the founder cannot" => leaving,
@@ -35,6 +38,7 @@ statements!(
     "12.19" "blocked rooms and banned members are listed" => lists_of_blocks,
     "13.5" "only members see a private room's details" => room_data,
     "13.7" "leaders change a room's details, and only the founder its managers" => changing_room_data,
+    "13.7" "the founder can hand a room over and leave it" => handing_over,
 );
 
 const PRIVATE: i64 = 1;
@@ -152,6 +156,8 @@ async fn operations_in_rooms(stage: &Stage) {
         ..said(&room, operation::NORMAL, "where?")
     };
     assert_eq!(alice.is_refused(Command::Message, &without_a_room).await, 4105);
+    let unknown = said(&unknown_room(), operation::NORMAL, "anyone?");
+    assert_eq!(alice.is_refused(Command::Message, &unknown).await, 4106);
 }
 
 async fn to_every_member(stage: &Stage) {
@@ -179,8 +185,16 @@ async fn to_every_member(stage: &Stage) {
 async fn no_member(stage: &Stage) {
     let (mut alice, bob, room) = room_of_two(stage, OPEN).await;
     let mut carol = stage.person(stage.far(), "carol").await;
+    let private = create(&mut alice, PRIVATE).await;
+    for (room, od_type) in [
+        (&room, operation::NORMAL),
+        (&private, operation::NORMAL),
+        (&private, operation::STREAM),
+    ] {
+        let message = said(room, od_type, "may I?");
+        assert_eq!(carol.is_refused(Command::Message, &message).await, 4105);
+    }
     let message = said(&room, operation::NORMAL, "may I?");
-    assert_eq!(carol.is_refused(Command::Message, &message).await, 4105);
     done(&mut alice, business::KICK_ROOM, &room, Some(&bob.id)).await;
     let mut bob = bob;
     assert_eq!(
@@ -191,23 +205,33 @@ async fn no_member(stage: &Stage) {
 }
 
 async fn offline_member(stage: &Stage) {
-    let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
-    bob.ping().await;
-    bob.leaves().await;
-    let mut mids = Vec::new();
-    for number in 0..12 {
-        mids.push(says(&mut alice, &room, &number.to_string()).await);
+    let mut alice = stage.person(stage.near(), "alice").await;
+    let mut online = stage.person(stage.far(), "bob").await;
+    let bob = online.id.clone();
+    let room = create(&mut alice, OPEN).await;
+    says(&mut alice, &room, "before he joins").await;
+    done(&mut alice, business::PULL_ROOM, &room, Some(&bob)).await;
+    online.notice(business::PULL_ROOM).await;
+    online.ping().await;
+    online.leaves().await;
+    let mut sent = Vec::new();
+    for number in 0..25 {
+        let text = number.to_string();
+        sent.push((Some(says(&mut alice, &room, &text).await), Some(text)));
     }
+    done(&mut alice, business::KICK_ROOM, &room, Some(&bob)).await;
+    says(&mut alice, &room, "after his removal").await;
     let mut bob = stage.connect(stage.near()).await;
     bob.login(&stage.name("bob"), "secret").await;
-    let waited: Vec<i64> = bob
-        .offline()
-        .await
-        .iter()
-        .filter(|message| message.ms_type == message_kind::ROOM)
-        .filter_map(|message| message.mid)
+    let mut waited = bob.offline().await;
+    assert!(waited.iter().all(|message| message.is_offline == Some(true)));
+    assert_eq!(waited.last().unwrap().bn_type, Some(business::KICK_ROOM));
+    waited.retain(|message| message.ms_type == message_kind::ROOM);
+    let received: Vec<_> = waited
+        .into_iter()
+        .map(|message| (message.mid, message.data_string))
         .collect();
-    assert_eq!(waited, mids);
+    assert_eq!(received, sent);
 }
 
 async fn revoked(stage: &Stage) {
@@ -417,6 +441,7 @@ async fn applying(stage: &Stage) {
     for leader in [&mut alice, &mut bob] {
         let application = leader.notice(business::ADD_ROOM).await;
         assert_eq!(application.from_node(), Some(&*carol.id));
+        assert_eq!(application.to_node(), Some(&*leader.id));
         assert_eq!(application.data_string.as_deref(), Some("let me in"));
         assert_eq!(application.room_tid.unwrap().node, room);
     }
@@ -425,10 +450,13 @@ async fn applying(stage: &Stage) {
     assert_eq!(carol.is_refused(Command::Message, &early).await, 4105, "not yet");
     done(&mut bob, business::PULL_ROOM, &room, Some(&carol.id)).await;
     let passed = carol.notice(business::PASS_ROOM).await;
+    assert_eq!(passed.from_node(), Some(&*bob.id));
     assert_eq!(passed.room_tid.unwrap().node, room);
     says(&mut carol, &room, "thank you").await;
     // A room's entries arrive in order, so this shows that an ordinary member gets no notice of an application.
-    assert_eq!(dave.message().await.data_string.as_deref(), Some("thank you"));
+    for member in [&mut dave, &mut alice, &mut bob] {
+        assert_eq!(member.message().await.data_string.as_deref(), Some("thank you"));
+    }
 }
 
 async fn not_joining(stage: &Stage) {
@@ -605,6 +633,9 @@ async fn blocking(stage: &Stage) {
         refused(&mut alice, business::PULL_ROOM, &room, Some(&id)).await,
         4110
     );
+    let blocked = list(&mut bob, business::BLOCK_ROOM_LIST, "").await;
+    assert_eq!(blocked, (node_kind::BLOCKED_ROOMS, vec![room.clone()]));
+    done(&mut alice, business::CANCEL_ROOM, &room, None).await;
 }
 
 async fn banning(stage: &Stage) {
@@ -653,6 +684,7 @@ async fn cancelling(stage: &Stage) {
     done(&mut bob, business::LEAVE_ROOM, &room, None).await;
     done(&mut alice, business::CANCEL_ROOM, &room, None).await;
     assert_eq!(refused(&mut bob, business::ADD_ROOM, &room, None).await, 4108);
+    assert_eq!(data_of(&mut bob, &[&room]).await.get(&room), None);
 }
 
 async fn lists_of_blocks(stage: &Stage) {
@@ -663,6 +695,21 @@ async fn lists_of_blocks(stage: &Stage) {
     assert_eq!(banned, (node_kind::BANNED_MEMBERS, vec![id]));
     bob.asks(business::BLOCK_ROOM_MEMBER_LIST, &room).await;
     bob.has_nothing_of(Command::Nodes).await;
+    let (other, carol) = (create(&mut alice, OPEN).await, stage.register("carol").await);
+    done(&mut alice, business::PULL_ROOM, &other, Some(&bob.id)).await;
+    done(&mut alice, business::BLOCK_ROOM_MEMBER, &other, Some(&carol)).await;
+    // Of the members, only leaders see the list.
+    bob.asks(business::BLOCK_ROOM_MEMBER_LIST, &other).await;
+    bob.has_nothing_of(Command::Nodes).await;
+    let dave = stage.register("dave").await;
+    manage(&mut alice, &other, &[&bob.id]).await;
+    done(&mut bob, business::BLOCK_ROOM_MEMBER, &other, Some(&dave)).await;
+    let mut expected = vec![carol, dave];
+    expected.sort();
+    assert_eq!(
+        list(&mut bob, business::BLOCK_ROOM_MEMBER_LIST, &other).await.1,
+        expected
+    );
     let other = create(&mut alice, OPEN).await;
     bob.asks(business::BLOCK_ROOM_LIST, "").await;
     bob.has_nothing_of(Command::Nodes).await;
@@ -707,7 +754,7 @@ async fn room_data(stage: &Stage) {
         (Some(&*alice.id), Some("topic"))
     );
     assert_eq!(bean.gtype, Some(1));
-    assert!(bean.create_time.is_some());
+    assert!(bean.create_time > Some(0));
 }
 
 async fn changing_room_data(stage: &Stage) {
@@ -743,4 +790,126 @@ async fn changing_room_data(stage: &Stage) {
         (Some(&*alice.id), Some(2)),
         "these stay"
     );
+}
+
+async fn handing_over(stage: &Stage) {
+    let (mut alice, mut bob, room) = room_of_two(stage, PRIVATE).await;
+    let bean = TimRoomBean {
+        founder: Some(bob.id.clone()),
+        label: Some("new".to_owned()),
+        ..TimRoomBean::default()
+    };
+    let ack = change(&mut alice, &room, bean).await;
+    assert_eq!((ack.ok, ack.t), (true, Some(7)));
+    let bean = data_of(&mut alice, &[&room]).await.remove(&room).unwrap();
+    assert_eq!(
+        (bean.founder, bean.label.as_deref()),
+        (Some(bob.id.clone()), Some("new"))
+    );
+    done(&mut alice, business::LEAVE_ROOM, &room, None).await;
+    done(&mut bob, business::CANCEL_ROOM, &room, None).await;
+}
+
+async fn applying_again(stage: &Stage) {
+    let (mut alice, mut bob, room) = room_of_two(stage, PRIVATE).await;
+    manage(&mut alice, &room, &[&bob.id]).await;
+    let mut carol = stage.person(stage.far(), "carol").await;
+    let id = carol.id.clone();
+    asks(&mut carol, business::ADD_ROOM, &room, None).await;
+    for leader in [&mut alice, &mut bob] {
+        leader.notice(business::ADD_ROOM).await;
+    }
+    asks(&mut carol, business::ADD_ROOM, &room, None).await;
+    for ack in ["named", "bare"] {
+        let (code, info) = carol.refusal(Command::Business).await;
+        assert!(
+            code == 4101 && info.contains("after a minute"),
+            "{ack}: {code} {info}"
+        );
+    }
+    carol.leaves().await;
+    done(&mut bob, business::REFUSE_ROOM, &room, Some(&id)).await;
+    let mut raw = stage.connect(stage.far()).await;
+    raw.login(&stage.name("carol"), "secret").await;
+    let kinds: Vec<_> = raw.offline().await.iter().map(|notice| notice.bn_type).collect();
+    assert_eq!(kinds, [Some(business::REFUSE_ROOM)]);
+    asks(&mut Person { id, raw }, business::ADD_ROOM, &room, None).await;
+    for leader in [&mut alice, &mut bob] {
+        leader.notice(business::ADD_ROOM).await;
+    }
+}
+
+async fn former_members(stage: &Stage) {
+    let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
+    done(&mut alice, business::KICK_ROOM, &room, Some(&bob.id)).await;
+    says(&mut alice, &room, "after the removal").await;
+    assert_eq!(
+        bob.notice(business::KICK_ROOM).await.from_node(),
+        Some(&*alice.id)
+    );
+    bob.has_nothing_of(Command::Message).await;
+    bob.asks(business::USER_ROOMS, "").await;
+    bob.has_nothing_of(Command::Nodes).await;
+    asks(&mut bob, business::ADD_ROOM, &room, None).await;
+    assert_eq!(bob.message().await.bn_type, Some(business::PASS_ROOM));
+    let mid = says(&mut alice, &room, "again").await;
+    assert_eq!(bob.message().await.mid, Some(mid));
+    done(&mut bob, business::LEAVE_ROOM, &room, None).await;
+    says(&mut alice, &room, "after he has left").await;
+    bob.has_nothing_of(Command::Message).await;
+}
+
+/// Returns a valid room ID that no room has.
+fn unknown_room() -> String {
+    tim_wire::IdScheme::default().room_id([7; 8], "")
+}
+
+async fn failed_operations(stage: &Stage) {
+    let (mut alice, bob, open) = room_of_two(stage, OPEN).await;
+    let carol = stage.person(stage.far(), "carol").await;
+    let (private, unknown) = (create(&mut alice, PRIVATE).await, unknown_room());
+    done(&mut alice, business::BLOCK_ROOM_MEMBER, &private, Some(&carol.id)).await;
+    let (mut people, [a, b, c]) = ([alice, bob, carol], [0, 1, 2]);
+    // The caller, operation, room and target, then the code and whether a bare ack follows.
+    #[rustfmt::skip]
+    let cases: &[(usize, i32, &str, Option<usize>, i32, bool)] = &[
+        (b, business::ADD_ROOM, &open, None, 4101, true),
+        (c, business::ADD_ROOM, &private, None, 4110, false),
+        (c, business::ADD_ROOM, &unknown, None, 4104, true),
+        (b, business::REFUSE_ROOM, &open, Some(c), 4105, true),
+        (a, business::REFUSE_ROOM, &open, Some(c), 4109, true),
+        (a, business::REFUSE_ROOM, &open, Some(b), 4103, true),
+        (a, business::PULL_ROOM, &open, Some(a), 4105, true),
+        (a, business::PULL_ROOM, &open, Some(b), 4101, true),
+        (b, business::PULL_ROOM, &private, Some(b), 4105, true),
+        (a, business::PULL_ROOM, &unknown, Some(b), 4109, true),
+        (b, business::KICK_ROOM, &open, Some(a), 4105, true),
+        (a, business::KICK_ROOM, &open, Some(a), 4105, true),
+        (a, business::BLOCK_ROOM, &open, None, 4105, true),
+        (b, business::BLOCK_ROOM_MEMBER, &open, Some(a), 4105, true),
+        (a, business::LEAVE_ROOM, &open, None, 4105, true),
+        (a, business::CANCEL_ROOM, &open, None, 4105, true),
+        (b, business::LEAVE_ROOM, "nonsense", None, 4104, true),
+        (c, business::ROOM_USERS, &open, None, 4104, false),
+        (c, business::ROOM_USERS, &unknown, None, 4106, false),
+    ];
+    for &(caller, rtype, room, target, code, twice) in cases {
+        let case = format!("{caller} {rtype} {room}");
+        let target = target.map(|target| people[target].id.clone());
+        let person = &mut people[caller];
+        asks(person, rtype, room, target.as_deref()).await;
+        let named = person.ack(Command::Business).await;
+        assert_eq!(
+            (refusal(&named), named.t),
+            (code, Some(i64::from(rtype))),
+            "{case}"
+        );
+        if twice {
+            assert_eq!(named.n.as_deref(), Some(room), "{case}");
+            let bare = person.ack(Command::Business).await;
+            assert_eq!((refusal(&bare), bare.t, bare.n), (code, None, None), "{case}");
+        }
+        person.has_nothing_of(Command::Ack).await;
+        person.has_nothing_of(Command::Message).await;
+    }
 }

@@ -58,13 +58,16 @@ async fn unknown_requests(stage: &Stage) {
 }
 
 async fn the_roster(stage: &Stage) {
-    let (mut alice, bob) = stage.friends().await;
-    alice.asks(business::ROSTER, "").await;
-    let list = nodes(&mut alice).await;
-    assert_eq!(
-        (list.ntype, list.nodelist),
-        (node_kind::ROSTER, Some(vec![bob.id.clone()]))
-    );
+    let (mut alice, mut bob) = stage.friends().await;
+    let friends = [bob.id.clone(), alice.id.clone()];
+    for (friend, person) in friends.into_iter().zip([&mut alice, &mut bob]) {
+        person.asks(business::ROSTER, "").await;
+        let list = nodes(person).await;
+        assert_eq!(
+            (list.ntype, list.nodelist),
+            (node_kind::ROSTER, Some(vec![friend]))
+        );
+    }
     let mut carol = stage.person(stage.near(), "carol").await;
     carol.asks(business::ROSTER, "").await;
     carol.has_nothing_of(Command::Nodes).await;
@@ -73,6 +76,8 @@ async fn the_roster(stage: &Stage) {
 async fn becoming_friends(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let mut bob = stage.person(stage.far(), "bob").await;
+    alice.say(&bob.id, "too early").await;
+    assert_eq!(refusal(&alice.ack(Command::Message).await), 4105);
     alice.add_friend(&bob.id).await;
     let request = bob.notice(business::ADD_ROSTER).await;
     assert_eq!(request.data_string.as_deref(), Some("hi"));
@@ -94,6 +99,8 @@ async fn becoming_friends(stage: &Stage) {
         (Some(&*bob.id), Some(&*alice.id))
     );
     bob.has_nothing_of(Command::Ack).await;
+    alice.says(&bob.id, "now").await;
+    assert_eq!(bob.message().await.data_string.as_deref(), Some("now"));
 }
 
 async fn friends_already(stage: &Stage) {
@@ -130,18 +137,20 @@ async fn removing(stage: &Stage) {
     alice.asks(business::REMOVE_ROSTER, &bob.id).await;
     let ack = alice.ack(Command::Business).await;
     assert_eq!((ack.ok, ack.t, ack.n.as_deref()), (true, Some(6), Some(&*bob.id)));
+    let notice = bob.notice(business::REMOVE_ROSTER).await;
     assert_eq!(
-        bob.notice(business::REMOVE_ROSTER).await.from_node(),
-        Some(&*alice.id)
+        (notice.from_node(), notice.od_type),
+        (Some(&*alice.id), operation::BUSINESS)
     );
     for person in [&mut alice, &mut bob] {
         person.asks(business::ROSTER, "").await;
         person.has_nothing_of(Command::Nodes).await;
     }
-    assert_eq!(
-        business_refusal(&mut alice, business::REMOVE_ROSTER, &bob.id).await,
-        4104
-    );
+    bob.say(&alice.id, "still there?").await;
+    assert_eq!(refusal(&bob.ack(Command::Message).await), 4105);
+    alice.asks(business::REMOVE_ROSTER, &bob.id).await;
+    let again = alice.ack(Command::Business).await;
+    assert_eq!((refusal(&again), again.t), (4104, Some(6)));
 }
 
 async fn removing_a_blocker(stage: &Stage) {
@@ -169,6 +178,7 @@ async fn notices_wait(stage: &Stage) {
     assert_eq!(kinds, [business::ADD_ROSTER, business::REMOVE_ROSTER].map(Some));
     assert_eq!(waited[0].data_string.as_deref(), Some("hi"));
     assert!(waited.iter().all(|notice| notice.from_node() == Some(&*alice.id)));
+    assert!(waited.iter().all(|notice| notice.od_type == operation::BUSINESS));
 }
 
 async fn blocking(stage: &Stage) {
@@ -180,17 +190,18 @@ async fn blocking(stage: &Stage) {
     bob.has_nothing_of(Command::Nodes).await;
     let mut carol = stage.person(stage.far(), "carol").await;
     alice.asks(business::BLOCK_ROSTER, &carol.id).await;
-    assert!(alice.ack(Command::Business).await.ok);
+    let ack = alice.ack(Command::Business).await;
+    assert_eq!((ack.ok, ack.t), (true, Some(7)));
     assert_eq!(
         carol.notice(business::BLOCK_ROSTER).await.from_node(),
         Some(&*alice.id)
     );
     bob.has_nothing_of(Command::Message).await;
     let own = alice.id.clone();
-    assert_eq!(
-        business_refusal(&mut alice, business::BLOCK_ROSTER, &own).await,
-        4105
-    );
+    for (node, code) in [(&*own, 4105), ("9Du8P7srDKT", 4106), ("", 4104)] {
+        let refused = business_refusal(&mut alice, business::BLOCK_ROSTER, node).await;
+        assert_eq!(refused, code, "{node}");
+    }
 }
 
 async fn the_blocked(stage: &Stage) {
@@ -204,8 +215,12 @@ async fn the_blocked(stage: &Stage) {
     let list = nodes(&mut alice).await;
     assert_eq!(
         (list.ntype, list.nodelist),
-        (node_kind::BLOCKED_ACCOUNTS, Some(vec![bob]))
+        (node_kind::BLOCKED_ACCOUNTS, Some(vec![bob.clone()]))
     );
+    alice.asks(business::REMOVE_ROSTER, &bob).await;
+    assert!(alice.ack(Command::Business).await.ok, "it lifts the block");
+    alice.asks(business::BLOCK_ROSTER_LIST, "").await;
+    alice.has_nothing_of(Command::Nodes).await;
 }
 
 async fn passwords(stage: &Stage) {
@@ -223,16 +238,22 @@ async fn passwords(stage: &Stage) {
     assert_eq!(alice.is_refused(Command::Business, &wrong).await, 4105);
     let second = alice.ack(Command::Business).await;
     assert_eq!((refusal(&second), second.t), (4112, Some(21)), "a second ack");
+    // Every node caches the old password.
+    for port in stage.ports() {
+        stage.login(port, "alice").await.close().await;
+    }
     alice
         .send_struct(Command::Business, &change(Some("secret"), Some("better")))
         .await;
     let ack = alice.ack(Command::Business).await;
     assert_eq!((ack.ok, ack.t, ack.n.as_ref()), (true, Some(21), Some(&alice.id)));
-    let mut elsewhere = stage.connect(stage.far()).await;
-    let old = raw::auth(&stage.name("alice"), "secret");
-    elsewhere.send_struct(Command::Auth, &old).await;
-    assert_eq!(refusal(&elsewhere.ack(Command::Auth).await), 4105);
-    elsewhere.login(&stage.name("alice"), "better").await;
+    for port in stage.ports() {
+        let mut elsewhere = stage.connect(port).await;
+        let old = raw::auth(&stage.name("alice"), "secret");
+        elsewhere.send_struct(Command::Auth, &old).await;
+        assert_eq!(refusal(&elsewhere.ack(Command::Auth).await), 4105);
+        elsewhere.login(&stage.name("alice"), "better").await;
+    }
 }
 
 fn query(ids: &[&str]) -> TimNodes {
@@ -277,12 +298,13 @@ async fn changing_profiles(stage: &Stage) {
     let mut bob = stage.person(stage.far(), "bob").await;
     let text = |text: &str| Some(text.to_owned());
     let first = TimUserBean {
-        nick_name: text("Ally"),
+        nick_name: text("Ally 哈"),
         area: text("here"),
         ..TimUserBean::default()
     };
     let second = TimUserBean {
         area: text("there"),
+        create_time: Some(1),
         ..TimUserBean::default()
     };
     // The key is ignored: a client can change only its own profile.
@@ -297,9 +319,17 @@ async fn changing_profiles(stage: &Stage) {
     let of_alice = &found[&alice.id];
     assert_eq!(
         (of_alice.nick_name.as_deref(), of_alice.area.as_deref()),
-        (Some("Ally"), Some("there"))
+        (Some("Ally 哈"), Some("there"))
     );
     assert_eq!(found[&bob.id].area, None);
+    assert!(of_alice.create_time > Some(1), "a client cannot set it");
+    let large = TimUserBean {
+        cover: Some("x".repeat(100_000)),
+        ..TimUserBean::default()
+    };
+    alice.send_struct(Command::Nodes, &change("", large)).await;
+    let (code, info) = alice.refusal(Command::Nodes).await;
+    assert!(code == 4104 && info.contains("65536 bytes"), "{code} {info}");
 }
 
 async fn empty_lists(stage: &Stage) {

@@ -150,6 +150,24 @@ impl Stage {
         nodes[nodes.len() - 1].client_port
     }
 
+    /// Returns the client ports of all nodes.
+    pub fn ports(&self) -> Vec<u16> {
+        let nodes = &self.running.administered.cluster.nodes;
+        nodes.iter().map(|node| node.client_port).collect()
+    }
+
+    /// Logs a registered account in with the other encoding, and fetches its offline messages.
+    pub async fn login_in_other_encoding(&self, port: u16, who: &str) -> Raw {
+        let mut raw = Raw::connect(port).await;
+        raw.encoding = match self.encoding {
+            Encoding::Thrift => Encoding::Json,
+            Encoding::Json => Encoding::Thrift,
+        };
+        raw.login(&self.name(who), "secret").await;
+        raw.offline().await;
+        raw
+    }
+
     /// Returns a virtual room without a push since the cluster started, so that no test waits for the whole idle
     /// timeout.
     pub fn idle_room(&self) -> &str {

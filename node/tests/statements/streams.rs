@@ -5,7 +5,7 @@ use super::statements;
 use crate::support::stream::big_frame;
 use bytes::Bytes;
 use tim_wire::structs::virtual_room;
-use tim_wire::{Command, TimAck, TimReq, WireStruct};
+use tim_wire::{Command, TimReq};
 
 statements!(
     "15" "big data reaches a friend, with or without a length prefix" => big_data,
@@ -31,12 +31,21 @@ statements!(
 
 async fn big_data(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
+    let mut tablet = stage.login_in_other_encoding(stage.near(), "bob").await;
     for (command, separator) in [(Command::BigString, b'|'), (Command::BigBinary, 0x83)] {
-        let data = b"some|bytes\x00\x01".as_slice();
-        let short = [&[command.number()][..], bob.id.as_bytes(), &[separator], data].concat();
-        for frame in [big_frame(command, &bob.id, data), Bytes::from(short)] {
-            alice.send(frame).await;
-            assert_eq!(bob.big(command).await, (alice.id.clone(), data.to_vec()));
+        for data in [b"some|bytes\x00\x01".to_vec(), vec![9; 300_000]] {
+            let short =
+                |first: u8| Bytes::from([&[first][..], bob.id.as_bytes(), &[separator], &data].concat());
+            for frame in [
+                big_frame(command, &bob.id, &data),
+                short(command.number()),
+                short(command.number() | 0x80),
+            ] {
+                alice.send(frame).await;
+                for device in [&mut *bob, &mut tablet] {
+                    assert_eq!(device.big(command).await, (alice.id.clone(), data.clone()));
+                }
+            }
         }
     }
     alice.has_nothing_of(Command::Ack).await;
@@ -50,6 +59,18 @@ async fn pieces(stage: &Stage) {
         alice.send(Bytes::copy_from_slice(piece)).await;
     }
     assert_eq!(bob.big(Command::BigBinary).await.1, data);
+    for command in [Command::BigString, Command::BigBinary] {
+        // The third piece looks like a ping.
+        let whole = big_frame(command, &bob.id, b"in \x0d pieces");
+        let ping = whole.len() - 8;
+        for range in [0..6, 6..ping, ping..ping + 1, ping + 1..whole.len()] {
+            alice.send(whole.slice(range)).await;
+        }
+        assert_eq!(
+            bob.big(command).await,
+            (alice.id.clone(), b"in \x0d pieces".to_vec())
+        );
+    }
     alice.ping().await;
 }
 
@@ -87,14 +108,12 @@ async fn too_long(stage: &Stage) {
     let mut frame = big_frame(Command::BigString, &bob.id, b"data").to_vec();
     frame.extend_from_slice(b"more");
     alice.send(frame.into()).await;
-    let answer = alice.frame(Command::Ack).await;
-    let ack = TimAck::decode_payload(&answer.payload, stage.encoding).unwrap();
-    assert_eq!(refusal(&ack), 4114);
+    assert_eq!(refusal(&alice.ack(Command::BigBinary).await), 4114);
     alice.ping().await;
 }
 
 async fn overshooting(stage: &Stage) {
-    let (mut alice, bob) = stage.friends().await;
+    let (mut alice, mut bob) = stage.friends().await;
     let frame = big_frame(Command::BigString, &bob.id, b"data that is never complete");
     alice.send(frame.slice(..frame.len() - 1)).await;
     let request = TimReq {
@@ -104,6 +123,10 @@ async fn overshooting(stage: &Stage) {
     alice.send_struct(Command::VirtualRoom, &request).await;
     assert_eq!(alice.refusal(Command::BigBinary).await.0, 4114);
     assert!(alice.ack(Command::VirtualRoom).await.ok);
+    alice.send(Bytes::from_static(b"\x60\0\0\0\x0eabcdef")).await;
+    alice.send_big(Command::BigString, &bob.id, b"after").await;
+    assert_eq!(alice.refusal(Command::BigBinary).await.0, 4114);
+    assert_eq!(bob.big(Command::BigString).await.1, b"after");
 }
 
 async fn no_target(stage: &Stage) {
@@ -140,7 +163,8 @@ async fn too_short(stage: &Stage) {
 async fn non_friends(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let bob = stage.register("bob").await;
-    for (to, code) in [(bob.as_str(), 4105), ("9Du8P7srDKT", 4106)] {
+    let own = alice.id.clone();
+    for (to, code) in [(&*bob, 4105), (&*own, 4105), ("9Du8P7srDKT", 4106), ("x", 4106)] {
         alice.send_big(Command::BigBinary, to, b"data").await;
         assert_eq!(alice.refusal(Command::BigBinary).await.0, code, "{to}");
     }
@@ -177,11 +201,19 @@ async fn forms(stage: &Stage) {
             bob.subscribe(&room, binary).await.ok,
             "once more changes the form"
         );
-        alice.push(&room, b"struct").await;
+        alice.push(&room, b"\x01\x83|").await;
         alice.send_big(Command::BigBinaryStream, &room, b"raw").await;
-        for body in [&b"struct"[..], b"raw"] {
+        let short = [
+            &[Command::BigBinaryStream.number()],
+            room.as_bytes(),
+            b"\x83short",
+        ]
+        .concat();
+        alice.send(short.into()).await;
+        for (body, dtype) in [(&b"\x01\x83|"[..], Some(7)), (b"raw", None), (b"short", None)] {
             let heard = bob.stream().await;
-            assert_eq!((heard.body.as_slice(), heard.of_struct.is_none()), (body, binary));
+            assert_eq!((heard.room.as_str(), heard.body.as_slice()), (&*room, body));
+            assert_eq!(heard.of_struct, (!binary).then(|| (dtype, alice.id.clone())));
         }
     }
     alice.has_nothing_of(Command::Stream).await;
@@ -228,10 +260,23 @@ async fn push_permission(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let mut bob = stage.person(stage.far(), "bob").await;
     let room = alice.create_room().await;
-    assert!(alice.subscribe(&room, true).await.ok);
+    assert!(alice.subscribe(&room, false).await.ok);
+    let id = bob.id.clone();
+    assert_eq!(
+        refusal(&bob.room_request(virtual_room::GRANT, &room, Some(&id)).await),
+        4105
+    );
+    bob.push(&room, b"too early").await;
+    assert_eq!(bob.refusal(Command::Stream).await.0, 4105);
     alice.done(virtual_room::GRANT, &room, Some(&bob.id)).await;
     bob.push(&room, b"with leave").await;
-    assert_eq!(alice.stream().await.body, b"with leave");
+    let heard = alice.stream().await;
+    assert_eq!(heard.body, b"with leave");
+    assert_eq!(
+        heard.of_struct,
+        Some((Some(7), alice.id.clone())),
+        "its owner is the sender"
+    );
     alice.done(virtual_room::WITHDRAW, &room, Some(&bob.id)).await;
     bob.push(&room, b"without").await;
     assert_eq!(bob.refusal(Command::Stream).await.0, 4105);

@@ -1,153 +1,11 @@
 //! The client protocol on one node, where it needs its own configuration or virtual time, and the HTTP ports.
 
-use crate::support;
-use crate::support::raw::{self, Raw};
-use crate::support::{TestCluster, http};
+use crate::support::{self, TestCluster, http, raw};
 use std::time::Duration;
 use tim_client::SendError;
-use tim_wire::frame::{client_frame, empty_client_frame};
+use tim_wire::frame::client_frame;
 use tim_wire::structs::operation;
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimMessageList, TimReq, Token, WireStruct};
-
-#[tokio::test(start_paused = true)]
-async fn two_users_chat_in_both_encodings() {
-    let cluster = TestCluster::start(1, &["d0"]).await;
-    let (alice, bob) = cluster.friends("alice", "bob").await;
-    for encoding in Encoding::ALL {
-        let mut one = Raw::connect(cluster.nodes[0].client_port).await;
-        one.encoding = encoding;
-        let ack = one.login("alice", "secret").await;
-        assert_eq!(ack.n.as_deref(), Some(alice.as_str()));
-        let mut other = cluster.login(0, "bob").await;
-        other.offline().await;
-        let mut last = 0;
-        for number in 0..30 {
-            let text = format!("{encoding:?} {number} 哈");
-            one.say(&bob, &text).await;
-            let echo = one.message().await;
-            assert_eq!(echo.data_string.as_deref(), Some(text.as_str()));
-            let delivered = other.message().await;
-            assert_eq!(delivered.data_string, echo.data_string);
-            assert_eq!((delivered.id, delivered.mid), (echo.id, echo.mid));
-            assert_eq!(delivered.from_node(), Some(alice.as_str()));
-            assert_eq!(
-                delivered.from_tid.unwrap().resource.as_deref(),
-                Some("android"),
-                "live messages name the device"
-            );
-            assert!(delivered.mid.unwrap() > last, "numbers rise");
-            last = delivered.mid.unwrap();
-        }
-        one.ping().await;
-        one.close().await;
-        other.close().await;
-        cluster.nothing_waits("alice").await;
-        cluster.nothing_waits("bob").await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn registration_token_and_login_of_both_generations() {
-    let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
-    let id = cluster.register(0, "tim1").await;
-    assert_eq!(id, "UHuS8PoK2LX", "ids are derived as the reference derives them");
-    for encoding in Encoding::ALL {
-        let again = raw::post(port, Command::Register, encoding, &raw::auth("tim1", "x")).await;
-        assert_eq!(again.error.unwrap().code, Some(4101));
-        let empty = raw::post(port, Command::Register, encoding, &raw::auth("tim9", "")).await;
-        let error = empty.error.unwrap();
-        assert_eq!(error.code, Some(4104));
-        assert!(error.info.unwrap().starts_with("TIM-P104 auth.pwd"));
-        let wrong = raw::post(port, Command::Token, encoding, &raw::auth("tim1", "wrong")).await;
-        assert_eq!(wrong.error.unwrap().code, Some(4102));
-    }
-    // tim 2.0 clients send a number without a name, and 2.1 clients a text with the name.
-    let first = raw::post(port, Command::Token, Encoding::Json, &raw::auth("tim1", "secret")).await;
-    let second = raw::post(
-        port,
-        Command::Token,
-        Encoding::Thrift,
-        &raw::auth("tim1", "secret"),
-    )
-    .await;
-    let by_number = TimAuth {
-        token: Some(Token::Number(first.t.unwrap())),
-        ..TimAuth::default()
-    };
-    let by_text = TimAuth {
-        token: Some(Token::Text(second.n.unwrap())),
-        pwd: None,
-        ..raw::auth("tim1", "")
-    };
-    for auth in [by_number, by_text] {
-        let mut client = Raw::connect_at(port, "/").await;
-        client.send_struct(Command::Auth, &auth).await;
-        let ack = client.ack(Command::Auth).await;
-        assert!(ack.ok, "{ack:?}");
-        assert_eq!(ack.n.as_deref(), Some(id.as_str()));
-        let mut twice = Raw::connect(port).await;
-        twice.send_struct(Command::Auth, &auth).await;
-        let error = twice.ack(Command::Auth).await.error.unwrap();
-        assert_eq!(error.code, Some(4115), "a token works once");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\nlogin_timeout_millis = 5000\n".to_owned();
-    cluster.run_all().await;
-    let port = cluster.nodes[0].client_port;
-    cluster.register(0, "alice").await;
-    for auth in [
-        raw::auth("alice", "wrong"),
-        raw::auth("nobody", "secret"),
-        TimAuth::default(),
-    ] {
-        let mut client = Raw::connect(port).await;
-        client.send_struct(Command::Auth, &auth).await;
-        assert_eq!(client.ack(Command::Auth).await.error.unwrap().code, Some(4105));
-    }
-    let mut stranger = Raw::connect(port).await;
-    // A ping before login is accepted and not answered; anything else closes.
-    stranger
-        .send(empty_client_frame(Command::Ping, Encoding::Thrift))
-        .await;
-    stranger.ask_offline().await;
-    assert!(stranger.next().await.is_none());
-    let mut silent = Raw::connect(port).await;
-    assert!(silent.next().await.is_none(), "closed without a login");
-}
-
-#[tokio::test(start_paused = true)]
-async fn messages_wait_for_who_is_away_and_come_in_order() {
-    let cluster = TestCluster::start(1, &["d0", "d1"]).await;
-    let (alice, bob) = cluster.friends("alice", "bob").await;
-    let mut sender = cluster.login(0, "alice").await;
-    for number in 0..35 {
-        sender.say(&bob, &number.to_string()).await;
-        sender.message().await;
-    }
-    let mut receiver = cluster.login(0, "bob").await;
-    let waited = receiver.offline().await;
-    let texts: Vec<String> = waited
-        .iter()
-        .filter_map(|message| message.data_string.clone())
-        .collect();
-    let expected: Vec<String> = (0..35).map(|number| number.to_string()).collect();
-    assert_eq!(texts, expected);
-    let first = &waited[0];
-    assert_eq!(first.is_offline, Some(true));
-    assert_eq!(first.from_tid, Some(tim_wire::Tid::of(alice.clone())));
-    assert!(first.mid.unwrap() > 0);
-    // Live again.
-    sender.say(&bob, "live").await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("live"));
-    assert!(receiver.offline().await.is_empty(), "everything is confirmed");
-    receiver.close().await;
-    cluster.nothing_waits("bob").await;
-}
+use tim_wire::{Command, Encoding, TimAck, TimMessage, TimReq, WireStruct};
 
 #[tokio::test(start_paused = true)]
 async fn backlog_is_pushed_if_the_client_does_not_request_it() {
@@ -164,7 +22,7 @@ async fn backlog_is_pushed_if_the_client_does_not_request_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
+async fn redelivery_follows_the_configured_timeout_until_confirmed() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nconfirm_timeout_millis = 300\n".to_owned();
     cluster.run_all().await;
@@ -226,47 +84,6 @@ async fn client_retry_is_deduplicated() {
     sender.say(&bob, "next").await;
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("once"));
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("next"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn friendship_is_asked_granted_and_told() {
-    let cluster = TestCluster::start(1, &["d0", "d1"]).await;
-    let (alice, bob) = (
-        cluster.register(0, "alice").await,
-        cluster.register(0, "bob").await,
-    );
-    let mut one = cluster.login(0, "alice").await;
-    one.say(&bob, "too early").await;
-    assert_eq!(one.ack(Command::Message).await.error.unwrap().code, Some(4105));
-    one.add_friend(&bob).await;
-    // Frames of one connection are handled in order, so the request is on its way when the ping is answered.
-    one.ping().await;
-    // The other side was away: the notice waits, or comes a moment later.
-    let mut other = cluster.login(0, "bob").await;
-    let mut notices = other.offline().await;
-    if notices.is_empty() {
-        notices.push(other.message().await);
-    }
-    assert_eq!(notices.len(), 1);
-    assert_eq!(
-        (notices[0].bn_type, notices[0].od_type),
-        (Some(4), operation::BUSINESS)
-    );
-    assert_eq!(notices[0].data_string.as_deref(), Some("hi"));
-    assert_eq!(notices[0].from_node(), Some(alice.as_str()));
-    other.add_friend(&alice).await;
-    for friend in [&mut one, &mut other] {
-        assert_eq!(friend.notice(5).await.from_node(), Some(bob.as_str()));
-    }
-    one.say(&bob, "now").await;
-    assert_eq!(other.message().await.data_string.as_deref(), Some("now"));
-    one.add_friend(&bob).await;
-    assert_eq!(one.ack(Command::Business).await.error.unwrap().code, Some(4117));
-    let unknown = "QdH6CCms5EU";
-    one.add_friend(unknown).await;
-    assert_eq!(one.ack(Command::Business).await.error.unwrap().code, Some(4106));
-    one.add_friend(&alice).await;
-    assert_eq!(one.ack(Command::Business).await.error.unwrap().code, Some(4105));
 }
 
 #[tokio::test(start_paused = true)]
@@ -386,44 +203,6 @@ async fn refusals_name_their_message_and_an_oversized_one_blocks_no_other() {
             assert!(refused.unwrap().info.starts_with("TIM-S117"));
         }
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn history_is_paged_from_the_newest() {
-    let cluster = TestCluster::start(1, &["d0"]).await;
-    let (_, bob) = cluster.friends("alice", "bob").await;
-    let mut client = cluster.login(0, "alice").await;
-    let mut mids = Vec::new();
-    for number in 0..12 {
-        client.say(&bob, &number.to_string()).await;
-        mids.push(client.message().await.mid.unwrap());
-    }
-    let mut pull = async |newest: i64, limit: i64| {
-        let request = TimReq {
-            rtype: Some(1),
-            node: Some(bob.clone()),
-            req_int: Some(newest),
-            req_int2: Some(limit),
-            ..TimReq::default()
-        };
-        client.send_struct(Command::PullMessages, &request).await;
-        let frame = client.frame(Command::PullMessages).await;
-        let list = TimMessageList::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
-        let messages = list.message_list.unwrap_or_default();
-        messages
-            .iter()
-            .filter_map(|message| message.mid)
-            .collect::<Vec<i64>>()
-    };
-    let newest: Vec<i64> = mids.iter().rev().take(5).copied().collect();
-    assert_eq!(pull(0, 5).await, newest);
-    let older: Vec<i64> = mids.iter().rev().skip(4).take(3).copied().collect();
-    assert_eq!(
-        pull(*newest.last().unwrap(), 3).await,
-        older,
-        "the place named is included"
-    );
-    assert_eq!(pull(1_000_000, 1_000).await.len(), 12);
 }
 
 #[tokio::test(start_paused = true)]

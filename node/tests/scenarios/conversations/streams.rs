@@ -73,14 +73,6 @@ async fn all_forms(cluster: &TestCluster, owner: &str, pusher: usize, subscriber
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_forms_combine() {
-    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
-    let owner = cluster.register(0, "owner").await;
-    cluster.register(0, "reader").await;
-    all_forms(&cluster, &owner, 0, 0).await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn invalid_requests_name_their_field() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     cluster.register(0, "owner").await;
@@ -149,51 +141,20 @@ async fn invalid_requests_name_their_field() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rights_are_granted_and_withdrawn_and_rooms_end() {
+async fn idle_rooms_and_closed_subscriptions_are_released() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nvirtual_room_idle_seconds = 10\n".to_owned();
     cluster.run_all().await;
-    let owner_id = cluster.register(0, "owner").await;
-    let guest_id = cluster.register(0, "guest").await;
+    cluster.register(0, "owner").await;
+    cluster.register(0, "guest").await;
     let mut owner = cluster.login(0, "owner").await;
     let mut guest = cluster.login(0, "guest").await;
-    let (room, other) = (owner.create_room().await, owner.create_room().await);
-    for room in [&room, &other] {
+    let (removed, idle) = (owner.create_room().await, owner.create_room().await);
+    for room in [&removed, &idle] {
         assert!(owner.subscribe(room, false).await.ok);
+        assert!(guest.subscribe(room, true).await.ok);
     }
-    let denied = guest
-        .room_request(virtual_room::GRANT, &room, Some(&guest_id))
-        .await;
-    assert_eq!(denied.error.unwrap().code, Some(4105));
-    guest.push(&room, b"no").await;
-    assert_eq!(guest.refusal(Command::Stream).await.0, 4105);
-    owner.done(virtual_room::GRANT, &room, Some(&guest_id)).await;
-    guest.push(&room, b"yes").await;
-    let heard = owner.stream().await;
-    assert_eq!(
-        heard,
-        as_struct(&room, b"yes", Some(7), &owner_id),
-        "the owner is told as the sender"
-    );
-    owner.done(virtual_room::WITHDRAW, &room, Some(&guest_id)).await;
-    guest.push(&room, b"no").await;
-    assert_eq!(guest.refusal(Command::Stream).await.0, 4105);
-    // One room less; the other goes on.
-    owner.done(virtual_room::UNSUBSCRIBE, &room, None).await;
-    owner.push(&room, b"unheard").await;
-    owner.push(&other, b"heard").await;
-    assert_eq!(owner.stream().await.body, b"heard");
-    // Another form.
-    assert!(owner.subscribe(&other, true).await.ok);
-    owner.push(&other, b"raw").await;
-    assert_eq!(owner.stream().await, as_binary(&other, b"raw"));
-    // Only the owner's removal counts, but everybody's is answered.
-    guest.done(virtual_room::REMOVE, &room, None).await;
-    assert!(guest.subscribe(&room, false).await.ok);
-    owner.done(virtual_room::REMOVE, &room, None).await;
-    owner.push(&room, b"gone").await;
-    assert_eq!(owner.refusal(Command::Stream).await.0, 4105);
-    // And what nobody uses goes by itself, subscriptions with their connection.
+    owner.done(virtual_room::REMOVE, &removed, None).await;
     owner.close().await;
     guest.close().await;
     cluster
@@ -249,62 +210,6 @@ async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
         assert!(last.is_none_or(|last| last < number), "in order");
         last = Some(number);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn big_data_in_all_forms_and_pieces() {
-    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
-    let (alice, bob) = cluster.friends("alice", "bob").await;
-    let stranger = cluster.register(0, "stranger").await;
-    let mut one = cluster.login(0, "alice").await;
-    let mut devices = [
-        cluster.login(0, "bob").await,
-        login(&cluster, 0, "bob", Encoding::Json).await,
-    ];
-    let large = vec![9_u8; 300_000];
-    for (command, separator) in [(Command::BigString, b'|'), (Command::BigBinary, 0x83)] {
-        one.send_big(command, &bob, &large).await;
-        let mut short = vec![command.number() | 0x80];
-        short.extend_from_slice(bob.as_bytes());
-        short.push(separator);
-        short.extend_from_slice(b"short form");
-        one.send(Bytes::from(short)).await;
-        // In pieces, of which one looks like a ping.
-        let whole = big_frame(command, &bob, b"in \x0d pieces");
-        let place = whole.len() - 8;
-        for piece in [
-            whole.slice(..6),
-            whole.slice(6..place),
-            whole.slice(place..=place),
-            whole.slice(place + 1..),
-        ] {
-            one.send(piece).await;
-        }
-        for device in &mut devices {
-            for data in [&large[..], b"short form", b"in \x0d pieces"] {
-                assert_eq!(device.big(command).await, (alice.clone(), data.to_vec()));
-            }
-        }
-    }
-    // Longer than it says; then a beginning that the next message overshoots, which stands for itself.
-    one.send(Bytes::from_static(b"\x5f\0\0\0\x06abc|")).await;
-    assert_eq!(one.refusal(Command::BigBinary).await.0, 4114);
-    one.send(Bytes::from_static(b"\x60\0\0\0\x0eabcdef")).await;
-    one.send_big(Command::BigString, &bob, b"after").await;
-    assert_eq!(one.refusal(Command::BigBinary).await.0, 4114);
-    assert_eq!(devices[0].big(Command::BigString).await.1, b"after");
-    // Too short to mean anything; nothing to whom it must not go.
-    one.send(Bytes::from_static(b"\x5f\0\0\0\x05")).await;
-    for (target, code) in [
-        (stranger.as_str(), 4105),
-        (alice.as_str(), 4105),
-        ("ZsV5WMTqYAv", 4106),
-        ("x", 4106),
-    ] {
-        one.send_big(Command::BigBinary, target, b"data").await;
-        assert_eq!(one.refusal(Command::BigBinary).await.0, code, "{target}");
-    }
-    one.ping().await;
 }
 
 #[tokio::test(start_paused = true)]
