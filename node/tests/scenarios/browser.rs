@@ -135,8 +135,7 @@ async fn respond(cluster: &mut TestCluster, background: &mut Background, request
         }
         Request::Kill => cluster.kill(0),
         Request::Start => {
-            cluster.spawn(0);
-            cluster.ready(0).await;
+            cluster.run(0).await;
         }
         Request::KillPeer(node) => {
             settle(cluster).await;
@@ -195,10 +194,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let (mut network, mut peer_url) = (None, None);
     let cluster = if options.federation {
         let network = network.insert(Federation::start(&[1, 1]).await);
-        peer_url = Some(format!(
-            "http://127.0.0.1:{}/",
-            network[BETA].nodes[0].client_port
-        ));
+        peer_url = Some(format!("http://127.0.0.1:{}/", network[BETA].port(0)));
         &mut network[ALPHA]
     } else if options.second_data_center {
         deployment.adopt(cluster);
@@ -208,7 +204,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
     } else {
         &mut cluster
     };
-    let (mut port, mut _nginx) = (cluster.nodes[0].client_port, None);
+    let (mut port, mut _nginx) = (cluster.port(0), None);
     if let Some(prefix) = &options.prefix {
         let block;
         (port, block) = http_proxy(prefix, port, X_FORWARDED_FOR);

@@ -95,10 +95,14 @@ async fn stops_after_a_refused_login(name: &str, command: impl Fn() -> Command) 
     let online = example.line("online as ").await.unwrap();
     let path = format!("/accounts/{}/password", online.trim_start_matches("online as "));
     let another = json!({"password": "another"});
-    assert_eq!(it.call(0, &it.admin, ("PUT", &path), another).await.0, 204);
+    assert_eq!(it.api("PUT", &path, another).await.0, 204);
     it.cluster.kill(0);
     it.cluster.spawn(0);
-    assert_eq!(example.line("").await, None, "{name} goes on after a no");
+    assert_eq!(
+        example.line("").await,
+        None,
+        "{name} reconnects after a refused login"
+    );
 }
 
 /// Runs two copies of the example on one node, and kills that node half-way.
@@ -254,9 +258,7 @@ async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     let it = Administered::start_on(cluster, &webhooks).await;
     let (bot, alice) = it.cluster.friends("bot", "alice").await;
     let (node, path) = (&it.cluster.nodes[0], format!("/accounts/{bot}/bot-credentials"));
-    let (_, issued) = it
-        .call(0, &it.admin, ("POST", &path), json!({"device": "example"}))
-        .await;
+    let (_, issued) = it.api("POST", &path, json!({"device": "example"})).await;
     let mut command = program("TIM_TEST_PYTHON", "python3");
     command.arg(examples().join("../bot/bot.py")).envs([
         ("BOT_API", format!("http://127.0.0.1:{}", node.admin_port)),
@@ -276,8 +278,7 @@ async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     let unsigned = support::http::request_with(port, ("POST", "/"), &headers, body.as_bytes());
     assert_eq!(unsigned.await.unwrap().0, 401);
 
-    let mut session = Raw::messenger(node.client_port, "alice", None, Encoding::Json).await;
-    session.offline().await;
+    let mut session = Raw::online(node.client_port, "alice", None, Encoding::Json).await;
     session.say(&bot, "你好 & one two three four five six").await;
     let (question, answer) = (session.message().await, session.message().await);
     let text = answer.data_string.unwrap();

@@ -1,8 +1,9 @@
 //! Sections 8 and 17: registration, tokens, logins and account IDs.
 
-use super::stage::{DEVICES_MAX, Stage, refusal};
+use super::stage::{DEVICES_MAX, Stage};
 use super::statements;
 use crate::support::http;
+use crate::support::person::{by_token, refusal};
 use crate::support::raw::{self, Raw};
 use serde_json::json;
 use std::time::Duration;
@@ -138,14 +139,13 @@ async fn a_second_login(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     for password in ["secret", "wrong"] {
         let other = raw::auth(&stage.name("carol"), password);
-        alice.send_struct(Command::Auth, &other).await;
-        let ack = alice.ack(Command::Auth).await;
+        let ack = alice.ack_of(Command::Auth, &other).await;
         assert_eq!((ack.ok, ack.n), (true, None));
     }
     alice
         .send(client_frame(Command::Auth, stage.encoding, b"{"))
         .await;
-    assert!(alice.ack(Command::Auth).await.ok, "whatever is in it");
+    assert!(alice.ack(Command::Auth).await.ok, "even with a malformed payload");
     alice.says(&bob.id, "still me").await;
     assert_eq!(bob.message().await.from_node(), Some(&*alice.id));
 }
@@ -192,17 +192,10 @@ async fn too_many_devices(stage: &Stage) {
     );
     assert!(newest.0.ok);
     let mut oldest = devices.remove(0);
-    is_out(&mut oldest).await;
+    oldest.logged_out().await;
     for device in &mut devices {
         device.ping().await;
     }
-}
-
-/// Waits for a forced logout and the end of the connection.
-async fn is_out(client: &mut Raw) {
-    let told = client.ack(Command::Logout).await;
-    assert_eq!((told.ok, told.tim_type, told.error), (true, 20, None));
-    assert_eq!(client.closed().await, Some(1008));
 }
 
 async fn a_blocked_account(stage: &Stage) {
@@ -210,8 +203,8 @@ async fn a_blocked_account(stage: &Stage) {
     let mut elsewhere = stage.login(stage.far(), "alice").await;
     let block = format!("/accounts/{}/block", alice.id);
     stage.administer("PUT", &block, json!({"seconds": 3_600})).await;
-    is_out(&mut alice).await;
-    is_out(&mut elsewhere).await;
+    alice.logged_out().await;
+    elsewhere.logged_out().await;
     let auth = raw::auth(&stage.name("alice"), "secret");
     assert_eq!(refusal(&log_in(stage, &auth).await.0), 4105);
 }
@@ -266,10 +259,7 @@ async fn tokens_log_in(stage: &Stage) {
 
 async fn no_token(stage: &Stage) {
     for text in ["never given", "12345"] {
-        let by_token = TimAuth {
-            token: Some(Token::Text(text.to_owned())),
-            ..TimAuth::default()
-        };
+        let by_token = by_token(Token::Text(text.to_owned()));
         assert_eq!(refusal(&log_in(stage, &by_token).await.0), 4115, "{text}");
     }
 }
@@ -319,7 +309,7 @@ async fn unreadable_credentials(stage: &Stage) {
 
 async fn pipelined_login(stage: &Stage) {
     let (alice, mut bob) = stage.friends().await;
-    alice.leaves().await;
+    alice.close().await;
     let mut client = stage.connect(stage.near()).await;
     client
         .send_struct(Command::Auth, &raw::auth(&stage.name("alice"), "secret"))

@@ -1,10 +1,12 @@
 //! Sections 9 and 11: confirmations, offline messages and history.
 
-use super::stage::{DIRECT_HISTORY, Person, SHARED_CLASSES, Stage, history, numbers, refusal};
+use super::stage::{SHARED_CLASSES, Stage};
 use super::statements;
+use crate::support::people::PRIVATE;
+use crate::support::person::{DIRECT_HISTORY, Person, business_request, direct, history, numbers, refusal};
 use std::time::Duration;
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct};
+use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
 
 statements!(
     "8.7" "a pipelined query sees the preceding change" => pipelined_requests,
@@ -43,23 +45,19 @@ async fn pipelined_requests(stage: &Stage) {
         );
     }
     let room = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("topic".to_owned()),
-        req_int: Some(1),
-        ..TimReq::default()
+        req_int: Some(PRIVATE),
+        ..business_request(business::NEW_ROOM, "topic", None)
     };
     alice.send_struct(Command::Business, &room).await;
     alice.asks(business::USER_ROOMS, "").await;
     let room = alice.ack(Command::Business).await.n;
-    let rooms = alice.frame(Command::Nodes).await;
-    let rooms = TimNodes::decode_payload(&rooms.payload, alice.encoding).unwrap();
+    let rooms = alice.nodes().await;
     assert_eq!(rooms.nodelist, room.map(|room| vec![room]));
     for text in ["one", "two", "three"] {
-        assert_eq!(bob.message().await.data_string.as_deref(), Some(text));
+        assert_eq!(bob.text().await, text);
     }
     alice.say(&bob.id, "stored").await;
-    let mut stream = TimMessage::direct(&bob.id, operation::STREAM);
-    stream.data_string = Some("not stored".to_owned());
+    let stream = direct(&bob.id, operation::STREAM, None, "not stored");
     alice.send_struct(Command::Message, &stream).await;
     // Stored and transient messages take different paths between nodes, so their order is open.
     let mut heard = [bob.message().await.data_string, bob.message().await.data_string];
@@ -102,20 +100,14 @@ async fn confirmed_notices(stage: &Stage) {
         (Command::RevokeMessage, operation::REVOKE),
         (Command::Message, operation::APPLICATION_FIRST),
     ] {
-        let message = TimMessage {
-            mid: Some(mid),
-            ..TimMessage::direct(&bob.id, od_type)
-        };
+        let message = direct(&bob.id, od_type, Some(mid), "");
         alice.send_struct(command, &message).await;
         assert_eq!(wants_confirmation(&mut bob).await.od_type, od_type);
         alice.message().await;
     }
     let mid = alice.says(&bob.id, "two").await;
     bob.message().await;
-    let burn = TimMessage {
-        mid: Some(mid),
-        ..TimMessage::direct(&alice.id, operation::BURN)
-    };
+    let burn = direct(&alice.id, operation::BURN, Some(mid), "");
     bob.send_struct(Command::BurnMessage, &burn).await;
     assert_eq!(wants_confirmation(&mut alice).await.od_type, operation::BURN);
 }
@@ -165,13 +157,13 @@ async fn every_device(stage: &Stage) {
 async fn nothing_waits(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     assert_eq!(alice.offline().await, []);
-    assert_eq!(alice.offline().await, [], "as often as it is asked");
+    assert_eq!(alice.offline().await, [], "on every request");
 }
 
 /// Logs Bob out, sends him `count` messages, and returns their `mid`s.
 async fn send_while_offline(alice: &mut Person, bob: Person, count: usize) -> Vec<i64> {
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     let mut mids = Vec::new();
     for number in 0..count {
         mids.push(alice.says(&id, &number.to_string()).await);
@@ -183,8 +175,7 @@ async fn batches(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
     let mids = send_while_offline(&mut alice, bob, 23).await;
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     bob.ask_offline().await;
     let mut sizes = Vec::new();
     let mut waited = Vec::new();
@@ -218,7 +209,7 @@ async fn batches(stage: &Stage) {
         assert_eq!(message.from_tid, Some(Tid::of(alice.id.as_str())));
     }
     alice.says(&id, "live").await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("live"));
+    assert_eq!(bob.text().await, "live");
     assert_eq!(bob.offline().await, [], "everything is confirmed");
 }
 
@@ -226,14 +217,9 @@ async fn a_notice_waits(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
     let mids = send_while_offline(&mut alice, bob, 2).await;
-    let revoke = TimMessage {
-        mid: Some(mids[1]),
-        ..TimMessage::direct(&id, operation::REVOKE)
-    };
-    alice.send_struct(Command::RevokeMessage, &revoke).await;
-    assert!(alice.ack(Command::RevokeMessage).await.ok);
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let revoke = direct(&id, operation::REVOKE, Some(mids[1]), "");
+    alice.accepted(Command::RevokeMessage, &revoke).await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     let waited: Vec<_> = bob
         .offline()
         .await
@@ -252,13 +238,11 @@ async fn a_notice_waits(stage: &Stage) {
 async fn an_unconfirmed_batch(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let mids = send_while_offline(&mut alice, bob, 3).await;
-    let mut hasty = stage.connect(stage.far()).await;
-    hasty.login(&stage.name("bob"), "secret").await;
+    let mut hasty = stage.returning(stage.far(), "bob").await;
     hasty.ask_offline().await;
     hasty.frame(Command::OfflineMessages).await;
     hasty.close().await;
-    let mut bob = stage.connect(stage.near()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.near(), "bob").await;
     let again: Vec<_> = bob
         .offline()
         .await
@@ -271,7 +255,7 @@ async fn an_unconfirmed_batch(stage: &Stage) {
 async fn a_shared_cursor(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     for text in ["one", "two", "three"] {
         alice.says(&id, text).await;
     }
@@ -387,8 +371,7 @@ async fn history_needs_its_fields(stage: &Stage) {
 
 async fn history_as_stored(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
-    let mut message = TimMessage::direct(&bob.id, operation::NORMAL);
-    message.data_string = Some("text".to_owned());
+    let mut message = direct(&bob.id, operation::NORMAL, None, "text");
     message.data_binary = Some(bytes::Bytes::from_static(&[0, 255, 10]));
     message.udtype = Some(5);
     alice.send_struct(Command::Message, &message).await;

@@ -1,10 +1,11 @@
 //! Sections 1 to 6: transport, frames, commands, encodings.
 
-use super::stage::{Stage, refusal};
+use super::stage::Stage;
 use super::statements;
-use crate::support::http;
+use crate::support::person::{direct, refusal};
 use crate::support::raw::{self, Raw};
 use crate::support::socket::Socket;
+use crate::support::{eventually, http};
 use bytes::Bytes;
 use tim_wire::frame::{client_frame, confirmation_frame, empty_client_frame};
 use tim_wire::structs::operation;
@@ -60,13 +61,13 @@ fn of_ascii(to: &str) -> Bytes {
 async fn text_messages(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     alice.send_as_text(&of_ascii(&bob.id)).await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("plain words"));
+    assert_eq!(bob.text().await, "plain words");
 }
 
 async fn fragments(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     alice.send_fragmented(&of_ascii(&bob.id), 7).await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("plain words"));
+    assert_eq!(bob.text().await, "plain words");
     alice.has_nothing_of(Command::Ack).await;
 }
 
@@ -134,8 +135,7 @@ async fn encodings_mix(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mut tablet = stage.login_in_other_encoding(stage.near(), "bob").await;
     for encoding in Encoding::ALL {
-        let mut message = TimMessage::direct(&bob.id, operation::NORMAL);
-        message.data_string = Some("either way 哈".to_owned());
+        let message = direct(&bob.id, operation::NORMAL, None, "either way 哈");
         let frame = client_frame(Command::Message, encoding, &message.encode_payload(encoding));
         alice.send(frame).await;
         // The echo has the encoding of the login.
@@ -159,11 +159,10 @@ async fn confirmations_of_both_kinds(stage: &Stage) {
         bob.send(frame.into()).await;
     }
     bob.ping().await;
-    bob.leaves().await;
+    bob.close().await;
     // No offline message remains if both confirmations counted. The check itself confirms nothing.
-    super::stage::until("both confirmations count", || async {
-        let mut bob = stage.connect(stage.far()).await;
-        bob.login(&stage.name("bob"), "secret").await;
+    eventually("both confirmations count", || async {
+        let mut bob = stage.returning(stage.far(), "bob").await;
         let has_missed_something = bob.has_missed_something().await;
         bob.close().await;
         !has_missed_something
@@ -173,8 +172,7 @@ async fn confirmations_of_both_kinds(stage: &Stage) {
 
 async fn trailing_bytes(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
-    let mut message = TimMessage::direct(&bob.id, operation::NORMAL);
-    message.data_string = Some("a long buffer".to_owned());
+    let message = direct(&bob.id, operation::NORMAL, None, "a long buffer");
     let mut payload = message.encode_payload(stage.encoding).to_vec();
     match stage.encoding {
         Encoding::Thrift => payload.extend_from_slice(&[0, 0, 0, 0x19, 0xff]),
@@ -184,7 +182,7 @@ async fn trailing_bytes(stage: &Stage) {
     alice
         .send(client_frame(Command::Message, stage.encoding, &payload))
         .await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("a long buffer"));
+    assert_eq!(bob.text().await, "a long buffer");
 }
 
 async fn unknown_commands(stage: &Stage) {
@@ -219,7 +217,7 @@ async fn before_the_login(stage: &Stage) {
         .send(empty_client_frame(Command::Ping, stage.encoding))
         .await;
     stranger.ask_offline().await;
-    assert_eq!(stranger.next().await, None, "closed, and nothing said before");
+    assert_eq!(stranger.next().await, None, "closed without a frame");
 }
 
 async fn unknown_fields(stage: &Stage) {
@@ -258,7 +256,7 @@ async fn json_names(stage: &Stage) {
     alice
         .send(client_frame(Command::Message, Encoding::Json, payload.as_bytes()))
         .await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("any case"));
+    assert_eq!(bob.text().await, "any case");
 }
 
 async fn half_characters(stage: &Stage) {
@@ -270,7 +268,7 @@ async fn half_characters(stage: &Stage) {
     alice
         .send(client_frame(Command::Message, Encoding::Json, payload.as_bytes()))
         .await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("cut \u{FFFD}"));
+    assert_eq!(bob.text().await, "cut \u{FFFD}");
 }
 
 async fn any_origin(stage: &Stage) {

@@ -1,7 +1,8 @@
 //! Section 10: messages between two accounts.
 
-use super::stage::{Person, Stage};
+use super::stage::Stage;
 use super::statements;
+use crate::support::person::{Person, direct};
 use crate::support::raw::DOMAIN;
 use std::collections::BTreeMap;
 use tim_wire::structs::{business, message_kind, operation};
@@ -28,10 +29,7 @@ statements!(
 );
 
 fn said(to: &str, text: &str) -> TimMessage {
-    TimMessage {
-        data_string: Some(text.to_owned()),
-        ..TimMessage::direct(to, operation::NORMAL)
-    }
+    direct(to, operation::NORMAL, None, text)
 }
 
 async fn reserved_numbers(stage: &Stage) {
@@ -56,7 +54,7 @@ async fn reserved_numbers(stage: &Stage) {
 async fn operations_of_applications(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     for od_type in [31, 127] {
         let message = TimMessage {
             od_type,
@@ -65,8 +63,7 @@ async fn operations_of_applications(stage: &Stage) {
         alice.send_struct(Command::Message, &message).await;
         assert_eq!(alice.message().await.od_type, od_type);
     }
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     let waited: Vec<i8> = bob
         .offline()
         .await
@@ -209,13 +206,6 @@ async fn the_end_of_a_friendship(stage: &Stage) {
     );
 }
 
-fn erasing(od_type: i8, with: &str, mid: Option<i64>) -> TimMessage {
-    TimMessage {
-        mid,
-        ..TimMessage::direct(with, od_type)
-    }
-}
-
 /// Asserts the ack to `who`, and the erasure notice to both.
 async fn erased(who: &mut Person, other: &mut Person, command: Command, mid: i64) {
     let ack = who.ack(command).await;
@@ -238,7 +228,7 @@ async fn revoked(stage: &Stage) {
     for command in [Command::RevokeMessage, Command::Message] {
         let mid = alice.says(&bob.id, "a word too much").await;
         bob.message().await;
-        let revoke = erasing(operation::REVOKE, &bob.id, Some(mid));
+        let revoke = direct(&bob.id, operation::REVOKE, Some(mid), "");
         alice.send_struct(command, &revoke).await;
         erased(&mut alice, &mut bob, Command::RevokeMessage, mid).await;
         assert_eq!(bob.history_with(&alice.id).await, [stays]);
@@ -250,19 +240,18 @@ async fn erased_without_friendship(stage: &Stage) {
     let mid = alice.says(&bob.id, "for ever").await;
     bob.asks(business::REMOVE_ROSTER, &alice.id).await;
     assert!(bob.ack(Command::Business).await.ok);
-    let burn = erasing(operation::BURN, &alice.id, Some(mid));
+    let burn = direct(&alice.id, operation::BURN, Some(mid), "");
     assert_eq!(bob.is_refused(Command::BurnMessage, &burn).await, 4105);
     assert_eq!(bob.history_with(&alice.id).await, [mid]);
-    let revoke = erasing(operation::REVOKE, &bob.id, Some(mid));
-    alice.send_struct(Command::RevokeMessage, &revoke).await;
-    assert!(alice.ack(Command::RevokeMessage).await.ok);
+    let revoke = direct(&bob.id, operation::REVOKE, Some(mid), "");
+    alice.accepted(Command::RevokeMessage, &revoke).await;
     assert_eq!(bob.history_with(&alice.id).await, [0; 0]);
 }
 
 async fn refused_revocations(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mid = alice.says(&bob.id, "said").await;
-    let revoke = |with: &str, mid| erasing(operation::REVOKE, with, mid);
+    let revoke = |with: &str, mid| direct(with, operation::REVOKE, mid, "");
     for (number, code) in [(None, 4104), (Some(0), 4104), (Some(mid + 1_000), 4104)] {
         let refused = alice
             .is_refused(Command::RevokeMessage, &revoke(&bob.id, number))
@@ -272,8 +261,7 @@ async fn refused_revocations(stage: &Stage) {
     let foreign = revoke(&alice.id, Some(mid));
     assert_eq!(bob.is_refused(Command::RevokeMessage, &foreign).await, 4105);
     let once = revoke(&bob.id, Some(mid));
-    alice.send_struct(Command::RevokeMessage, &once).await;
-    assert!(alice.ack(Command::RevokeMessage).await.ok);
+    alice.accepted(Command::RevokeMessage, &once).await;
     assert_eq!(
         alice.is_refused(Command::RevokeMessage, &once).await,
         4104,
@@ -285,17 +273,17 @@ async fn burnt(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mid = alice.says(&bob.id, "only for you").await;
     bob.message().await;
-    let own = erasing(operation::BURN, &bob.id, Some(mid));
+    let own = direct(&bob.id, operation::BURN, Some(mid), "");
     assert_eq!(alice.is_refused(Command::BurnMessage, &own).await, 4105);
     assert_eq!(alice.history_with(&bob.id).await, [mid]);
     bob.send_struct(
         Command::BurnMessage,
-        &erasing(operation::BURN, &alice.id, Some(mid)),
+        &direct(&alice.id, operation::BURN, Some(mid), ""),
     )
     .await;
     erased(&mut bob, &mut alice, Command::BurnMessage, mid).await;
     assert_eq!(alice.history_with(&bob.id).await, [0; 0]);
-    let again = erasing(operation::BURN, &alice.id, Some(mid));
+    let again = direct(&alice.id, operation::BURN, Some(mid), "");
     assert_eq!(bob.is_refused(Command::BurnMessage, &again).await, 4104, "twice");
 }
 
@@ -310,13 +298,12 @@ async fn stream_messages(stage: &Stage) {
     assert_eq!((delivered.mid, sync_id), (None, None));
     assert_eq!(delivered.data_string, message.data_string);
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     alice.send_struct(Command::Message, &message).await;
     alice.has_nothing_of(Command::Message).await;
     assert_eq!(alice.history_with(&id).await, [0; 0]);
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
-    assert_eq!(bob.offline().await, [], "who was away has missed it");
+    let mut bob = stage.returning(stage.far(), "bob").await;
+    assert_eq!(bob.offline().await, [], "it is not delivered offline");
 }
 
 async fn stream_messages_of_atim(stage: &Stage) {
@@ -339,8 +326,7 @@ async fn the_system(stage: &Stage) {
     stage.system_says(&alice.id, "maintenance at ten").await;
     stage.system_says(&bob_id, "maintenance at ten").await;
     let told = alice.message().await;
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     let waited = bob.offline().await;
     assert_eq!(waited.len(), 1);
     // Some clients read the sender of every offline message.

@@ -24,8 +24,7 @@ fn at_the_sea() -> TimPresence {
 }
 
 async fn named_ones(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let mut carol = stage.person(stage.near(), "carol").await;
     let to_one = TimPresence {
         to_tid: Some(Tid::of(bob.id.as_str())),
@@ -120,7 +119,7 @@ async fn the_last_session(stage: &Stage) {
     carol.presence().await;
     let id = alice.id.clone();
     let second = stage.login(stage.near(), "alice").await;
-    alice.leaves().await;
+    alice.close().await;
     assert!(
         bob.silent(Command::Presence, ABSENT).await,
         "she is still there with another device"

@@ -1,10 +1,12 @@
 //! The parts of sections 10.4, 10.5, 11.2, 12 and 13 that concern rooms.
 
-use super::stage::{Person, ROOM_HISTORY, Stage, numbers, refusal};
+use super::stage::Stage;
 use super::statements;
+use crate::support::people::{OPEN, PRIVATE, to_room};
+use crate::support::person::{Person, ROOM_HISTORY, history, nodes_query, numbers, refusal, room_change};
 use std::collections::BTreeMap;
 use tim_wire::structs::{business, message_kind, node_kind, operation};
-use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
+use tim_wire::{Command, Tid, TimMessage, TimReq, TimRoomBean};
 
 statements!(
     "10.1" "in rooms a burn, a notice or a reserved operation gets 4104" => operations_in_rooms,
@@ -15,7 +17,7 @@ statements!(
     "10.7" "a stream message to a room reaches its online members" => streamed,
     "10.3" "a private message within a room needs both to be members" => private_within,
     "9" "room notices need a confirmation" => confirmed_notices,
-    "11.2" "members read a room's history by mid and by time" => history,
+    "11.2" "members read a room's history by mid and by time" => room_history,
     "12.2" "an account's rooms are listed, and an empty list gets no response" => own_rooms,
     "12.3" "only members can list the members" => members,
     "12.8" "creating a room needs topic and type, and returns its ID" => new_room,
@@ -40,22 +42,6 @@ statements!(
     "13.7" "leaders change a room's details, and only the founder its managers" => changing_room_data,
     "13.7" "the founder can hand a room over and leave it" => handing_over,
 );
-
-const PRIVATE: i64 = 1;
-const OPEN: i64 = 2;
-
-async fn create(founder: &mut Person, kind: i64) -> String {
-    let request = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("topic".to_owned()),
-        req_int: Some(kind),
-        ..TimReq::default()
-    };
-    founder.send_struct(Command::Business, &request).await;
-    let ack = founder.ack(Command::Business).await;
-    assert_eq!((ack.ok, ack.t), (true, Some(8)), "{ack:?}");
-    ack.n.unwrap()
-}
 
 fn request(rtype: i32, room: &str, account: Option<&str>) -> TimReq {
     TimReq {
@@ -99,31 +85,11 @@ async fn refused(person: &mut Person, rtype: i32, room: &str, account: Option<&s
 
 /// Creates a room with Alice as its founder and Bob, on the far node, as a member.
 async fn room_of_two(stage: &Stage, kind: i64) -> (Person, Person, String) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
-    let room = create(&mut alice, kind).await;
+    let (mut alice, mut bob) = stage.non_friends().await;
+    let room = alice.new_room(kind, &[]).await;
     done(&mut alice, business::PULL_ROOM, &room, Some(&bob.id)).await;
     bob.notice(business::PULL_ROOM).await;
     (alice, bob, room)
-}
-
-fn said(room: &str, od_type: i8, text: &str) -> TimMessage {
-    TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type,
-        room_tid: Some(Tid::of(room)),
-        data_string: Some(text.to_owned()),
-        ..TimMessage::default()
-    }
-}
-
-async fn says(person: &mut Person, room: &str, text: &str) -> i64 {
-    person
-        .send_struct(Command::Message, &said(room, operation::NORMAL, text))
-        .await;
-    let own = person.message().await;
-    assert_eq!(own.data_string.as_deref(), Some(text));
-    own.mid.unwrap()
 }
 
 async fn operations_in_rooms(stage: &Stage) {
@@ -131,7 +97,7 @@ async fn operations_in_rooms(stage: &Stage) {
     // atim sends transient messages like this.
     let stream = TimMessage {
         data_binary: Some(bytes::Bytes::from_static(b"frame")),
-        ..said(&room, 0, "")
+        ..to_room(&room, 0, "")
     };
     alice.send_struct(Command::Message, &stream).await;
     let (heard, sync_id) = bob.unconfirmed_message().await;
@@ -143,7 +109,7 @@ async fn operations_in_rooms(stage: &Stage) {
     for od_type in [operation::BURN, operation::BUSINESS, 20, 21, 30, 0, 9] {
         let message = TimMessage {
             mid: Some(1),
-            ..said(&room, od_type, "no")
+            ..to_room(&room, od_type, "no")
         };
         assert_eq!(
             alice.is_refused(Command::Message, &message).await,
@@ -153,10 +119,10 @@ async fn operations_in_rooms(stage: &Stage) {
     }
     let without_a_room = TimMessage {
         room_tid: None,
-        ..said(&room, operation::NORMAL, "where?")
+        ..to_room(&room, operation::NORMAL, "where?")
     };
     assert_eq!(alice.is_refused(Command::Message, &without_a_room).await, 4105);
-    let unknown = said(&unknown_room(), operation::NORMAL, "anyone?");
+    let unknown = to_room(&unknown_room(), operation::NORMAL, "anyone?");
     assert_eq!(alice.is_refused(Command::Message, &unknown).await, 4106);
 }
 
@@ -165,7 +131,7 @@ async fn to_every_member(stage: &Stage) {
     let mut carol = stage.person(stage.near(), "carol").await;
     done(&mut alice, business::PULL_ROOM, &room, Some(&carol.id)).await;
     carol.notice(business::PULL_ROOM).await;
-    bob.send_struct(Command::Message, &said(&room, operation::NORMAL, "hello, all"))
+    bob.send_struct(Command::Message, &to_room(&room, operation::NORMAL, "hello, all"))
         .await;
     let by = bob.id.clone();
     let mut mids = Vec::new();
@@ -185,16 +151,16 @@ async fn to_every_member(stage: &Stage) {
 async fn no_member(stage: &Stage) {
     let (mut alice, bob, room) = room_of_two(stage, OPEN).await;
     let mut carol = stage.person(stage.far(), "carol").await;
-    let private = create(&mut alice, PRIVATE).await;
+    let private = alice.new_room(PRIVATE, &[]).await;
     for (room, od_type) in [
         (&room, operation::NORMAL),
         (&private, operation::NORMAL),
         (&private, operation::STREAM),
     ] {
-        let message = said(room, od_type, "may I?");
+        let message = to_room(room, od_type, "may I?");
         assert_eq!(carol.is_refused(Command::Message, &message).await, 4105);
     }
-    let message = said(&room, operation::NORMAL, "may I?");
+    let message = to_room(&room, operation::NORMAL, "may I?");
     done(&mut alice, business::KICK_ROOM, &room, Some(&bob.id)).await;
     let mut bob = bob;
     assert_eq!(
@@ -208,21 +174,20 @@ async fn offline_member(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let mut online = stage.person(stage.far(), "bob").await;
     let bob = online.id.clone();
-    let room = create(&mut alice, OPEN).await;
-    says(&mut alice, &room, "before he joins").await;
+    let room = alice.new_room(OPEN, &[]).await;
+    alice.says_in(&room, "before he joins").await;
     done(&mut alice, business::PULL_ROOM, &room, Some(&bob)).await;
     online.notice(business::PULL_ROOM).await;
     online.ping().await;
-    online.leaves().await;
+    online.close().await;
     let mut sent = Vec::new();
     for number in 0..25 {
         let text = number.to_string();
-        sent.push((Some(says(&mut alice, &room, &text).await), Some(text)));
+        sent.push((Some(alice.says_in(&room, &text).await), Some(text)));
     }
     done(&mut alice, business::KICK_ROOM, &room, Some(&bob)).await;
-    says(&mut alice, &room, "after his removal").await;
-    let mut bob = stage.connect(stage.near()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    alice.says_in(&room, "after his removal").await;
+    let mut bob = stage.returning(stage.near(), "bob").await;
     let mut waited = bob.offline().await;
     assert!(waited.iter().all(|message| message.is_offline == Some(true)));
     assert_eq!(waited.last().unwrap().bn_type, Some(business::KICK_ROOM));
@@ -236,12 +201,12 @@ async fn offline_member(stage: &Stage) {
 
 async fn revoked(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
-    let mid = says(&mut alice, &room, "a word too much").await;
+    let mid = alice.says_in(&room, "a word too much").await;
     assert_eq!(bob.message().await.mid, Some(mid));
     let revoke = TimMessage {
         mid: Some(mid),
         data_string: None,
-        ..said(&room, operation::REVOKE, "")
+        ..to_room(&room, operation::REVOKE, "")
     };
     assert_eq!(
         bob.is_refused(Command::RevokeMessage, &revoke).await,
@@ -253,8 +218,7 @@ async fn revoked(stage: &Stage) {
         ..revoke.clone()
     };
     assert_eq!(bob.is_refused(Command::RevokeMessage, &unknown).await, 4104);
-    alice.send_struct(Command::RevokeMessage, &revoke).await;
-    let ack = alice.ack(Command::RevokeMessage).await;
+    let ack = alice.ack_of(Command::RevokeMessage, &revoke).await;
     assert_eq!((ack.ok, ack.t, ack.t2), (true, Some(3), Some(mid)));
     assert_eq!(ack.n.as_deref(), Some(&*room));
     for member in [&mut alice, &mut bob] {
@@ -264,9 +228,8 @@ async fn revoked(stage: &Stage) {
 }
 
 async fn confirmed_notices(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
-    let room = create(&mut alice, PRIVATE).await;
+    let (mut alice, mut bob) = stage.non_friends().await;
+    let room = alice.new_room(PRIVATE, &[]).await;
     asks(&mut bob, business::ADD_ROOM, &room, None).await;
     let (application, sync_id) = alice.unconfirmed_message().await;
     assert_eq!(application.bn_type, Some(business::ADD_ROOM));
@@ -286,7 +249,10 @@ async fn confirmed_notices(stage: &Stage) {
 async fn streamed(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     alice
-        .send_struct(Command::Message, &said(&room, operation::STREAM, "now or never"))
+        .send_struct(
+            Command::Message,
+            &to_room(&room, operation::STREAM, "now or never"),
+        )
         .await;
     let (message, sync_id) = bob.unconfirmed_message().await;
     assert_eq!(
@@ -327,39 +293,33 @@ async fn private_within(stage: &Stage) {
         room_tid: from_bob.room_tid,
         ..TimMessage::direct(&bob.id, operation::BURN)
     };
-    alice.send_struct(Command::BurnMessage, &burn).await;
-    let ack = alice.ack(Command::BurnMessage).await;
+    let ack = alice.ack_of(Command::BurnMessage, &burn).await;
     assert!(ack.ok, "{ack:?}");
 }
 
-async fn history(stage: &Stage) {
+async fn room_history(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     let mut mids = Vec::new();
     let mut times = Vec::new();
     for number in 0..4 {
-        mids.push(says(&mut alice, &room, &number.to_string()).await);
+        mids.push(alice.says_in(&room, &number.to_string()).await);
         times.push(bob.message().await.timestamp.unwrap());
     }
     mids.reverse();
-    let pull = super::stage::history(ROOM_HISTORY, &room, mids[1], 2);
+    let pull = history(ROOM_HISTORY, &room, mids[1], 2);
     assert_eq!(numbers(&bob.pull(&pull).await), mids[1..3]);
     let by_time = TimReq {
         node2: Some(times[1].to_string()),
-        ..super::stage::history(ROOM_HISTORY, &room, 0, 10)
+        ..history(ROOM_HISTORY, &room, 0, 10)
     };
     assert_eq!(numbers(&bob.pull(&by_time).await), mids[2..]);
     let mut carol = stage.person(stage.far(), "carol").await;
     assert_eq!(carol.is_refused(Command::PullMessages, &pull).await, 4105);
 }
 
-async fn nodes(person: &mut Person) -> TimNodes {
-    let frame = person.frame(Command::Nodes).await;
-    TimNodes::decode_payload(&frame.payload, person.encoding).unwrap()
-}
-
 async fn list(person: &mut Person, rtype: i32, room: &str) -> (i32, Vec<String>) {
     person.asks(rtype, room).await;
-    let answer = nodes(person).await;
+    let answer = person.nodes().await;
     let mut listed = answer.nodelist.unwrap();
     listed.sort();
     (answer.ntype, listed)
@@ -395,11 +355,14 @@ async fn members(stage: &Stage) {
 
 async fn new_room(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    let (one, other) = (create(&mut alice, OPEN).await, create(&mut alice, PRIVATE).await);
+    let (one, other) = (
+        alice.new_room(OPEN, &[]).await,
+        alice.new_room(PRIVATE, &[]).await,
+    );
     assert_ne!(one, other);
     // Every type but 1 creates an open room.
     for kind in [0, 7] {
-        let room = create(&mut alice, kind).await;
+        let room = alice.new_room(kind, &[]).await;
         assert_eq!(
             data_of(&mut alice, &[&room]).await[&room].gtype,
             Some(2),
@@ -418,15 +381,14 @@ async fn new_room(stage: &Stage) {
 }
 
 async fn joining_an_open_room(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
-    let room = create(&mut alice, OPEN).await;
+    let (mut alice, mut bob) = stage.non_friends().await;
+    let room = alice.new_room(OPEN, &[]).await;
     asks(&mut bob, business::ADD_ROOM, &room, None).await;
     let notice = bob.notice(business::PASS_ROOM).await;
     assert_eq!((notice.from_tid, notice.to_tid), (None, None));
     assert_eq!(notice.room_tid.unwrap().node, room);
     bob.has_nothing_of(Command::Ack).await;
-    says(&mut bob, &room, "here I am").await;
+    bob.says_in(&room, "here I am").await;
 }
 
 async fn applying(stage: &Stage) {
@@ -446,16 +408,16 @@ async fn applying(stage: &Stage) {
         assert_eq!(application.room_tid.unwrap().node, room);
     }
     carol.has_nothing_of(Command::Ack).await;
-    let early = said(&room, operation::NORMAL, "hello?");
+    let early = to_room(&room, operation::NORMAL, "hello?");
     assert_eq!(carol.is_refused(Command::Message, &early).await, 4105, "not yet");
     done(&mut bob, business::PULL_ROOM, &room, Some(&carol.id)).await;
     let passed = carol.notice(business::PASS_ROOM).await;
     assert_eq!(passed.from_node(), Some(&*bob.id));
     assert_eq!(passed.room_tid.unwrap().node, room);
-    says(&mut carol, &room, "thank you").await;
+    carol.says_in(&room, "thank you").await;
     // A room's entries arrive in order, so this shows that an ordinary member gets no notice of an application.
     for member in [&mut dave, &mut alice, &mut bob] {
-        assert_eq!(member.message().await.data_string.as_deref(), Some("thank you"));
+        assert_eq!(member.text().await, "thank you");
     }
 }
 
@@ -494,8 +456,7 @@ async fn refusing(stage: &Stage) {
         req_str: Some("not today".to_owned()),
         ..request(business::REFUSE_ROOM, &room, Some(&id))
     };
-    alice.send_struct(Command::Business, &with_reason).await;
-    let ack = alice.ack(Command::Business).await;
+    let ack = alice.ack_of(Command::Business, &with_reason).await;
     assert_eq!((ack.t, ack.n, ack.n2), (Some(11), Some(room.clone()), Some(id)));
     let notice = carol.notice(business::REFUSE_ROOM).await;
     assert_eq!((notice.room_tid.unwrap().node, notice.data_string), (room, None));
@@ -504,11 +465,10 @@ async fn refusing(stage: &Stage) {
 async fn notices_wait(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let bob = stage.register("bob").await;
-    let room = create(&mut alice, PRIVATE).await;
+    let room = alice.new_room(PRIVATE, &[]).await;
     done(&mut alice, business::PULL_ROOM, &room, Some(&bob)).await;
     done(&mut alice, business::KICK_ROOM, &room, Some(&bob)).await;
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     let waited = bob.offline().await;
     let kinds: Vec<Option<i32>> = waited.iter().map(|notice| notice.bn_type).collect();
     assert_eq!(kinds, [business::PULL_ROOM, business::KICK_ROOM].map(Some));
@@ -528,7 +488,7 @@ async fn pulling(stage: &Stage) {
     assert_eq!(
         refused(&mut alice, business::PULL_ROOM, &room, Some(&bob_id)).await,
         4101,
-        "is in it"
+        "already a member"
     );
     assert_eq!(
         refused(&mut alice, business::PULL_ROOM, &room, Some(&alice_id)).await,
@@ -543,7 +503,7 @@ async fn pulling(stage: &Stage) {
     let notice = carol.notice(business::PULL_ROOM).await;
     assert_eq!(notice.from_node(), Some(&*alice_id));
     // Any member can add accounts to an open room.
-    let open = create(&mut bob, OPEN).await;
+    let open = bob.new_room(OPEN, &[]).await;
     done(&mut bob, business::PULL_ROOM, &open, Some(&carol_id)).await;
     done(&mut carol, business::PULL_ROOM, &open, Some(&alice_id)).await;
 }
@@ -551,7 +511,7 @@ async fn pulling(stage: &Stage) {
 async fn pulling_into_a_cancelled_room(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
     let bob = stage.register("bob").await;
-    let room = create(&mut alice, OPEN).await;
+    let room = alice.new_room(OPEN, &[]).await;
     done(&mut alice, business::CANCEL_ROOM, &room, None).await;
     let code = refused(&mut alice, business::PULL_ROOM, &room, Some(&bob)).await;
     assert_eq!(code, 4108);
@@ -582,13 +542,7 @@ async fn manage(founder: &mut Person, room: &str, managers: &[&str]) {
 }
 
 async fn change(person: &mut Person, room: &str, bean: TimRoomBean) -> tim_wire::TimAck {
-    let change = TimNodes {
-        ntype: node_kind::MODIFY_ROOM,
-        roommap: Some(BTreeMap::from([(room.to_owned(), bean)])),
-        ..TimNodes::default()
-    };
-    person.send_struct(Command::Nodes, &change).await;
-    person.ack(Command::Nodes).await
+    person.ack_of(Command::Nodes, &room_change(room, bean)).await
 }
 
 async fn kicking(stage: &Stage) {
@@ -647,15 +601,14 @@ async fn banning(stage: &Stage) {
         4105
     );
     done(&mut alice, business::BLOCK_ROOM_MEMBER, &room, Some(&id)).await;
-    let message = said(&room, operation::NORMAL, "still here");
+    let message = to_room(&room, operation::NORMAL, "still here");
     assert_eq!(bob.is_refused(Command::Message, &message).await, 4105);
     assert_eq!(refused(&mut bob, business::ADD_ROOM, &room, None).await, 4110);
-    says(&mut alice, &room, "without him").await;
+    alice.says_in(&room, "without him").await;
     bob.has_nothing_of(Command::Message).await;
     // A late delivery would be among the offline messages.
-    bob.leaves().await;
-    let mut bob = stage.connect(stage.near()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    bob.close().await;
+    let mut bob = stage.returning(stage.near(), "bob").await;
     let waited = bob.offline().await;
     let is_of_before = |notice: &TimMessage| notice.bn_type == Some(business::PULL_ROOM);
     assert!(waited.iter().all(is_of_before), "{waited:?}");
@@ -664,7 +617,7 @@ async fn banning(stage: &Stage) {
 async fn leaving(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     done(&mut bob, business::LEAVE_ROOM, &room, None).await;
-    let message = said(&room, operation::NORMAL, "I am gone");
+    let message = to_room(&room, operation::NORMAL, "I am gone");
     assert_eq!(bob.is_refused(Command::Message, &message).await, 4105);
     assert_eq!(refused(&mut alice, business::LEAVE_ROOM, &room, None).await, 4105);
 }
@@ -695,7 +648,7 @@ async fn lists_of_blocks(stage: &Stage) {
     assert_eq!(banned, (node_kind::BANNED_MEMBERS, vec![id]));
     bob.asks(business::BLOCK_ROOM_MEMBER_LIST, &room).await;
     bob.has_nothing_of(Command::Nodes).await;
-    let (other, carol) = (create(&mut alice, OPEN).await, stage.register("carol").await);
+    let (other, carol) = (alice.new_room(OPEN, &[]).await, stage.register("carol").await);
     done(&mut alice, business::PULL_ROOM, &other, Some(&bob.id)).await;
     done(&mut alice, business::BLOCK_ROOM_MEMBER, &other, Some(&carol)).await;
     // Of the members, only leaders see the list.
@@ -710,7 +663,7 @@ async fn lists_of_blocks(stage: &Stage) {
         list(&mut bob, business::BLOCK_ROOM_MEMBER_LIST, &other).await.1,
         expected
     );
-    let other = create(&mut alice, OPEN).await;
+    let other = alice.new_room(OPEN, &[]).await;
     bob.asks(business::BLOCK_ROOM_LIST, "").await;
     bob.has_nothing_of(Command::Nodes).await;
     done(&mut bob, business::BLOCK_ROOM, &other, None).await;
@@ -719,13 +672,7 @@ async fn lists_of_blocks(stage: &Stage) {
 }
 
 async fn data_of(person: &mut Person, rooms: &[&str]) -> BTreeMap<String, TimRoomBean> {
-    let query = TimNodes {
-        ntype: node_kind::ROOM_INFO,
-        nodelist: Some(rooms.iter().map(|room| (*room).to_owned()).collect()),
-        ..TimNodes::default()
-    };
-    person.send_struct(Command::Nodes, &query).await;
-    let answer = nodes(person).await;
+    let answer = person.query(&nodes_query(node_kind::ROOM_INFO, rooms)).await;
     assert_eq!((answer.ntype, answer.nodelist), (node_kind::ROOM_INFO, None));
     answer.roommap.unwrap_or_default()
 }
@@ -746,7 +693,7 @@ async fn room_data(stage: &Stage) {
     assert_eq!(
         found.keys().collect::<Vec<_>>(),
         [&room],
-        "what does not exist is left out"
+        "an unknown room is left out"
     );
     let bean = &found[&room];
     assert_eq!(
@@ -827,10 +774,9 @@ async fn applying_again(stage: &Stage) {
             "{ack}: {code} {info}"
         );
     }
-    carol.leaves().await;
+    carol.close().await;
     done(&mut bob, business::REFUSE_ROOM, &room, Some(&id)).await;
-    let mut raw = stage.connect(stage.far()).await;
-    raw.login(&stage.name("carol"), "secret").await;
+    let mut raw = stage.returning(stage.far(), "carol").await;
     let kinds: Vec<_> = raw.offline().await.iter().map(|notice| notice.bn_type).collect();
     assert_eq!(kinds, [Some(business::REFUSE_ROOM)]);
     asks(&mut Person { id, raw }, business::ADD_ROOM, &room, None).await;
@@ -842,7 +788,7 @@ async fn applying_again(stage: &Stage) {
 async fn former_members(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     done(&mut alice, business::KICK_ROOM, &room, Some(&bob.id)).await;
-    says(&mut alice, &room, "after the removal").await;
+    alice.says_in(&room, "after the removal").await;
     assert_eq!(
         bob.notice(business::KICK_ROOM).await.from_node(),
         Some(&*alice.id)
@@ -852,10 +798,10 @@ async fn former_members(stage: &Stage) {
     bob.has_nothing_of(Command::Nodes).await;
     asks(&mut bob, business::ADD_ROOM, &room, None).await;
     assert_eq!(bob.message().await.bn_type, Some(business::PASS_ROOM));
-    let mid = says(&mut alice, &room, "again").await;
+    let mid = alice.says_in(&room, "again").await;
     assert_eq!(bob.message().await.mid, Some(mid));
     done(&mut bob, business::LEAVE_ROOM, &room, None).await;
-    says(&mut alice, &room, "after he has left").await;
+    alice.says_in(&room, "after he has left").await;
     bob.has_nothing_of(Command::Message).await;
 }
 
@@ -864,15 +810,17 @@ fn unknown_room() -> String {
     tim_wire::IdScheme::default().room_id([7; 8], "")
 }
 
+/// The caller, operation, room and target, then the code and whether a bare ack follows.
+type Failure<'a> = (usize, i32, &'a str, Option<usize>, i32, bool);
+
 async fn failed_operations(stage: &Stage) {
     let (mut alice, bob, open) = room_of_two(stage, OPEN).await;
     let carol = stage.person(stage.far(), "carol").await;
-    let (private, unknown) = (create(&mut alice, PRIVATE).await, unknown_room());
+    let (private, unknown) = (alice.new_room(PRIVATE, &[]).await, unknown_room());
     done(&mut alice, business::BLOCK_ROOM_MEMBER, &private, Some(&carol.id)).await;
     let (mut people, [a, b, c]) = ([alice, bob, carol], [0, 1, 2]);
-    // The caller, operation, room and target, then the code and whether a bare ack follows.
     #[rustfmt::skip]
-    let cases: &[(usize, i32, &str, Option<usize>, i32, bool)] = &[
+    let cases: &[Failure<'_>] = &[
         (b, business::ADD_ROOM, &open, None, 4101, true),
         (c, business::ADD_ROOM, &private, None, 4110, false),
         (c, business::ADD_ROOM, &unknown, None, 4104, true),

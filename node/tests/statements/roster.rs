@@ -1,11 +1,12 @@
 //! Sections 12 and 13: friends, blocks, passwords, profiles.
 
-use super::stage::{Person, Stage, refusal};
+use super::stage::Stage;
 use super::statements;
+use crate::support::person::{Person, nodes_query, password_change, refusal};
 use crate::support::raw;
 use std::collections::BTreeMap;
 use tim_wire::structs::{business, node_kind, operation};
-use tim_wire::{Command, TimNodes, TimReq, TimUserBean, WireStruct};
+use tim_wire::{Command, TimNodes, TimReq, TimUserBean};
 
 statements!(
     "12" "a request with a missing or unknown type gets 4104" => unknown_requests,
@@ -23,12 +24,6 @@ statements!(
     "13.6" "a profile is changed field by field, by its owner" => changing_profiles,
     "13" "an empty list, two profiles or an unknown type gets 4104" => empty_lists,
 );
-
-async fn nodes(person: &mut Person) -> TimNodes {
-    let frame = person.frame(Command::Nodes).await;
-    assert_eq!(frame.sync_id, None);
-    TimNodes::decode_payload(&frame.payload, person.encoding).unwrap()
-}
 
 async fn business_refusal(person: &mut Person, rtype: i32, node: &str) -> i32 {
     person.asks(rtype, node).await;
@@ -62,7 +57,7 @@ async fn the_roster(stage: &Stage) {
     let friends = [bob.id.clone(), alice.id.clone()];
     for (friend, person) in friends.into_iter().zip([&mut alice, &mut bob]) {
         person.asks(business::ROSTER, "").await;
-        let list = nodes(person).await;
+        let list = person.nodes().await;
         assert_eq!(
             (list.ntype, list.nodelist),
             (node_kind::ROSTER, Some(vec![friend]))
@@ -74,8 +69,7 @@ async fn the_roster(stage: &Stage) {
 }
 
 async fn becoming_friends(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     alice.say(&bob.id, "too early").await;
     assert_eq!(refusal(&alice.ack(Command::Message).await), 4105);
     alice.add_friend(&bob.id).await;
@@ -100,7 +94,7 @@ async fn becoming_friends(stage: &Stage) {
     );
     bob.has_nothing_of(Command::Ack).await;
     alice.says(&bob.id, "now").await;
-    assert_eq!(bob.message().await.data_string.as_deref(), Some("now"));
+    assert_eq!(bob.text().await, "now");
 }
 
 async fn friends_already(stage: &Stage) {
@@ -112,8 +106,7 @@ async fn friends_already(stage: &Stage) {
 }
 
 async fn refused_requests(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     bob.asks(business::BLOCK_ROSTER, &alice.id).await;
     assert!(bob.ack(Command::Business).await.ok);
     let own = alice.id.clone();
@@ -162,7 +155,7 @@ async fn removing_a_blocker(stage: &Stage) {
     alice.add_friend(&bob.id).await;
     assert_eq!(refusal(&alice.ack(Command::Business).await), 4110);
     bob.asks(business::BLOCK_ROSTER_LIST, "").await;
-    assert_eq!(nodes(&mut bob).await.nodelist, Some(vec![alice.id.clone()]));
+    assert_eq!(bob.nodes().await.nodelist, Some(vec![alice.id.clone()]));
 }
 
 async fn notices_wait(stage: &Stage) {
@@ -171,8 +164,7 @@ async fn notices_wait(stage: &Stage) {
     alice.add_friend(&bob).await;
     alice.asks(business::REMOVE_ROSTER, &bob).await;
     assert!(alice.ack(Command::Business).await.ok);
-    let mut bob = stage.connect(stage.far()).await;
-    bob.login(&stage.name("bob"), "secret").await;
+    let mut bob = stage.returning(stage.far(), "bob").await;
     let waited = bob.offline().await;
     let kinds: Vec<Option<i32>> = waited.iter().map(|notice| notice.bn_type).collect();
     assert_eq!(kinds, [business::ADD_ROSTER, business::REMOVE_ROSTER].map(Some));
@@ -212,7 +204,7 @@ async fn the_blocked(stage: &Stage) {
     alice.asks(business::BLOCK_ROSTER, &bob).await;
     assert!(alice.ack(Command::Business).await.ok);
     alice.asks(business::BLOCK_ROSTER_LIST, "").await;
-    let list = nodes(&mut alice).await;
+    let list = alice.nodes().await;
     assert_eq!(
         (list.ntype, list.nodelist),
         (node_kind::BLOCKED_ACCOUNTS, Some(vec![bob.clone()]))
@@ -225,16 +217,16 @@ async fn the_blocked(stage: &Stage) {
 
 async fn passwords(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    let change = |old: Option<&str>, new: Option<&str>| TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: old.map(str::to_owned),
-        req_str2: new.map(str::to_owned),
-        ..TimReq::default()
-    };
+
     for (old, new) in [(None, Some("better")), (Some("secret"), None)] {
-        assert_eq!(alice.is_refused(Command::Business, &change(old, new)).await, 4112);
+        assert_eq!(
+            alice
+                .is_refused(Command::Business, &password_change(old, new))
+                .await,
+            4112
+        );
     }
-    let wrong = change(Some("guess"), Some("better"));
+    let wrong = password_change(Some("guess"), Some("better"));
     assert_eq!(alice.is_refused(Command::Business, &wrong).await, 4105);
     let second = alice.ack(Command::Business).await;
     assert_eq!((refusal(&second), second.t), (4112, Some(21)), "a second ack");
@@ -242,10 +234,12 @@ async fn passwords(stage: &Stage) {
     for port in stage.ports() {
         stage.login(port, "alice").await.close().await;
     }
-    alice
-        .send_struct(Command::Business, &change(Some("secret"), Some("better")))
+    let ack = alice
+        .ack_of(
+            Command::Business,
+            &password_change(Some("secret"), Some("better")),
+        )
         .await;
-    let ack = alice.ack(Command::Business).await;
     assert_eq!((ack.ok, ack.t, ack.n.as_ref()), (true, Some(21), Some(&alice.id)));
     for port in stage.ports() {
         let mut elsewhere = stage.connect(port).await;
@@ -257,11 +251,7 @@ async fn passwords(stage: &Stage) {
 }
 
 fn query(ids: &[&str]) -> TimNodes {
-    TimNodes {
-        ntype: node_kind::USER_INFO,
-        nodelist: Some(ids.iter().map(|id| (*id).to_owned()).collect()),
-        ..TimNodes::default()
-    }
+    nodes_query(node_kind::USER_INFO, ids)
 }
 
 fn change(key: &str, profile: TimUserBean) -> TimNodes {
@@ -275,15 +265,13 @@ fn change(key: &str, profile: TimUserBean) -> TimNodes {
 async fn profiles(stage: &Stage) {
     let alice = stage.register("alice").await;
     let mut bob = stage.person(stage.far(), "bob").await;
-    bob.send_struct(Command::Nodes, &query(&[&alice, "9Du8P7srDKT"]))
-        .await;
-    let answer = nodes(&mut bob).await;
+    let answer = bob.query(&query(&[&alice, "9Du8P7srDKT"])).await;
     assert_eq!((answer.ntype, &answer.nodelist), (node_kind::USER_INFO, &None));
     let found = answer.usermap.unwrap();
     assert_eq!(
         found.keys().collect::<Vec<_>>(),
         [&alice],
-        "who does not exist is left out"
+        "an unknown account is left out"
     );
     let fresh = TimUserBean {
         create_time: found[&alice].create_time,
@@ -294,8 +282,7 @@ async fn profiles(stage: &Stage) {
 }
 
 async fn changing_profiles(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let text = |text: &str| Some(text.to_owned());
     let first = TimUserBean {
         nick_name: text("Ally 哈"),
@@ -309,13 +296,12 @@ async fn changing_profiles(stage: &Stage) {
     };
     // The key is ignored: a client can change only its own profile.
     for profile in [change("", first), change(&bob.id, second)] {
-        alice.send_struct(Command::Nodes, &profile).await;
-        let ack = alice.ack(Command::Nodes).await;
+        let ack = alice.ack_of(Command::Nodes, &profile).await;
         assert_eq!((ack.ok, ack.t), (true, Some(6)));
     }
     let both = query(&[&alice.id, &bob.id]);
     bob.send_struct(Command::Nodes, &both).await;
-    let found = nodes(&mut bob).await.usermap.unwrap();
+    let found = bob.nodes().await.usermap.unwrap();
     let of_alice = &found[&alice.id];
     assert_eq!(
         (of_alice.nick_name.as_deref(), of_alice.area.as_deref()),
@@ -334,11 +320,7 @@ async fn changing_profiles(stage: &Stage) {
 
 async fn empty_lists(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    let unknown = TimNodes {
-        ntype: 99,
-        nodelist: Some(vec![alice.id.clone()]),
-        ..TimNodes::default()
-    };
+    let unknown = nodes_query(99, &[&alice.id]);
     let nobody = TimNodes {
         ntype: node_kind::MODIFY_USER,
         usermap: Some(BTreeMap::new()),

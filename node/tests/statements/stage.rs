@@ -2,14 +2,13 @@
 
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
+use crate::support::person::{Person, of_class};
 use crate::support::raw::{self, Raw};
-use crate::support::{PATIENCE, TestCluster, loud_lines};
+use crate::support::{TestCluster, loud_lines};
 use serde_json::{Value, json};
-use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tim_wire::frame::empty_client_frame;
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimPresence, TimReq, WireStruct};
+use tim_wire::{Command, Encoding};
 use tokio::sync::OnceCell;
 
 /// Both encodings, with their names in test titles.
@@ -89,10 +88,7 @@ impl Deployment {
             );
             let server = self.server.map(|kind| Server::start(kind).unwrap());
             if let Some(server) = &server {
-                for name in &cluster.databases {
-                    let dsn = server.dsn(&server.create_database().unwrap());
-                    std::fs::write(cluster.directory.path().join("dsn").join(name), dsn).unwrap();
-                }
+                cluster.use_server(server);
             }
             let administered = Administered::start_on(cluster, &sessions).await;
             administered.cluster.register(0, "idle").await;
@@ -141,7 +137,7 @@ impl Stage {
 
     /// Returns the client port for the account that acts.
     pub fn near(&self) -> u16 {
-        self.running.administered.cluster.nodes[0].client_port
+        self.running.administered.cluster.port(0)
     }
 
     /// Returns the client port for the other account. It belongs to another node if the cluster has several.
@@ -208,24 +204,25 @@ impl Stage {
 
     /// Logs a registered account in, and fetches its offline messages.
     pub async fn login(&self, port: u16, who: &str) -> Raw {
+        let mut raw = self.returning(port, who).await;
+        raw.offline().await;
+        raw
+    }
+
+    /// Logs a registered account in, and leaves its offline messages to the caller.
+    pub async fn returning(&self, port: u16, who: &str) -> Raw {
         let mut raw = self.connect(port).await;
         raw.login(&self.name(who), "secret").await;
-        raw.offline().await;
         raw
     }
 
     /// Logs in with a device class, and returns the session and the texts of its offline messages.
     pub async fn device(&self, port: u16, who: &str, class: i8) -> (Raw, Vec<String>) {
         let mut raw = self.connect(port).await;
-        let auth = TimAuth {
-            termtyp: Some(class),
-            ..raw::auth(&self.name(who), "secret")
-        };
-        raw.send_struct(Command::Auth, &auth).await;
-        assert!(raw.ack(Command::Auth).await.ok);
-        let waited = raw.offline().await;
-        let texts = waited.into_iter().filter_map(|message| message.data_string);
-        (raw, texts.collect())
+        raw.accepted(Command::Auth, &of_class(&self.name(who), class))
+            .await;
+        let texts = raw.offline_texts().await;
+        (raw, texts)
     }
 
     /// Registers an account and logs it in.
@@ -240,11 +237,20 @@ impl Stage {
         Person { id, raw }
     }
 
+    /// Returns Alice on the near node and Bob on the far one.
+    pub async fn non_friends(&self) -> (Person, Person) {
+        (
+            self.person(self.near(), "alice").await,
+            self.person(self.far(), "bob").await,
+        )
+    }
+
     /// Returns Alice on the near node and Bob on the far one. They are friends, and have no undelivered messages.
     pub async fn friends(&self) -> (Person, Person) {
-        let mut alice = self.person(self.near(), "alice").await;
-        let mut bob = self.person(self.far(), "bob").await;
+        let (mut alice, mut bob) = self.non_friends().await;
         alice.befriend(&mut bob).await;
+        alice.ping().await;
+        bob.ping().await;
         alice.raw = self.settled(self.near(), "alice", alice.raw).await;
         bob.raw = self.settled(self.far(), "bob", bob.raw).await;
         (alice, bob)
@@ -254,141 +260,11 @@ impl Stage {
     async fn settled(&self, port: u16, who: &str, before: Raw) -> Raw {
         before.close().await;
         loop {
-            let mut raw = self.connect(port).await;
-            raw.login(&self.name(who), "secret").await;
+            let mut raw = self.returning(port, who).await;
             if raw.offline().await.is_empty() {
                 return raw;
             }
             raw.close().await;
         }
-    }
-}
-
-/// An account with a session.
-pub struct Person {
-    pub id: String,
-    pub raw: Raw,
-}
-
-impl Deref for Person {
-    type Target = Raw;
-
-    fn deref(&self) -> &Raw {
-        &self.raw
-    }
-}
-
-impl DerefMut for Person {
-    fn deref_mut(&mut self) -> &mut Raw {
-        &mut self.raw
-    }
-}
-
-impl Person {
-    /// Makes two accounts friends.
-    pub async fn befriend(&mut self, other: &mut Self) {
-        self.add_friend(&other.id).await;
-        other.notice(4).await;
-        other.add_friend(&self.id).await;
-        self.notice(5).await;
-        other.notice(5).await;
-        self.ping().await;
-        other.ping().await;
-    }
-
-    /// Sends a text, waits for its echo, and returns its `mid`.
-    pub async fn says(&mut self, to: &str, text: &str) -> i64 {
-        self.say(to, text).await;
-        let echo = self.message().await;
-        assert_eq!(echo.data_string.as_deref(), Some(text));
-        echo.mid.unwrap()
-    }
-
-    /// Returns the `mid`s of the newest messages with another account.
-    pub async fn history_with(&mut self, other: &str) -> Vec<i64> {
-        numbers(&self.pull(&history(DIRECT_HISTORY, other, 0, 50)).await)
-    }
-
-    /// Returns the next presence.
-    pub async fn presence(&mut self) -> TimPresence {
-        let frame = self.frame(Command::Presence).await;
-        assert_eq!(frame.sync_id, None);
-        TimPresence::decode_payload(&frame.payload, self.encoding).unwrap()
-    }
-
-    /// Closes the connection.
-    pub async fn leaves(self) {
-        self.raw.close().await;
-    }
-
-    /// Sends command 41. An empty `node` is left out.
-    pub async fn asks(&mut self, rtype: i32, node: &str) {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: (!node.is_empty()).then(|| node.to_owned()),
-            ..TimReq::default()
-        };
-        self.send_struct(Command::Business, &request).await;
-    }
-
-    /// Sends a request that must fail, and returns the error code.
-    pub async fn is_refused(&mut self, command: Command, payload: &impl WireStruct) -> i32 {
-        self.send_struct(command, payload).await;
-        refusal(&self.ack(command).await)
-    }
-
-    /// Asserts that no frame of a command arrives before the response to a ping.
-    pub async fn has_nothing_of(&mut self, command: Command) {
-        let frame = empty_client_frame(Command::Ping, self.encoding);
-        self.send(frame).await;
-        let frame = self
-            .frame_where(|frame| frame.command() == Some(command) || frame.command() == Some(Command::Ping))
-            .await;
-        assert_eq!(frame.command(), Some(Command::Ping));
-    }
-}
-
-/// `TimReq.rtype` of the history with an account.
-pub const DIRECT_HISTORY: i32 = 1;
-
-/// `TimReq.rtype` of the history of a room.
-pub const ROOM_HISTORY: i32 = 2;
-
-/// Returns a request for `count` messages, backwards from the `mid` `number`, or with 0 from the newest.
-pub fn history(rtype: i32, of: &str, number: i64, count: i64) -> TimReq {
-    TimReq {
-        rtype: Some(rtype),
-        node: Some(of.to_owned()),
-        req_int: Some(number),
-        req_int2: Some(count),
-        ..TimReq::default()
-    }
-}
-
-pub fn numbers(messages: &[TimMessage]) -> Vec<i64> {
-    messages.iter().filter_map(|message| message.mid).collect()
-}
-
-/// Returns the code of an error, which must have a text. The text of error 4104 must begin with a code for `tim
-/// explain`, and name the invalid field if there is one.
-pub fn refusal(ack: &TimAck) -> i32 {
-    const PARAMETERS: i32 = 4104;
-    assert!(!ack.ok, "{ack:?}");
-    let error = ack.error.as_ref().unwrap();
-    let (code, info) = (error.code.unwrap(), error.info.as_deref().unwrap_or_default());
-    let is_exact = match info.strip_prefix(tim_catalogue::protocol::INVALID_FIELD.code) {
-        Some(text) => text.split_once(':').is_some_and(|(field, _)| field.contains('.')),
-        None => info.starts_with("TIM-"),
-    };
-    assert!(!info.is_empty() && (code != PARAMETERS || is_exact), "{ack:?}");
-    code
-}
-
-/// Polls until a condition holds.
-pub async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while !is_so().await {
-        assert!(tokio::time::Instant::now() < deadline, "waited for: {what}");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 }

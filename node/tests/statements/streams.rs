@@ -1,7 +1,9 @@
 //! Sections 15 and 16: big data, virtual rooms and streams.
 
-use super::stage::{Person, Stage, refusal, until};
+use super::stage::Stage;
 use super::statements;
+use crate::support::eventually;
+use crate::support::person::{Person, refusal};
 use crate::support::stream::big_frame;
 use bytes::Bytes;
 use tim_wire::structs::virtual_room;
@@ -77,13 +79,12 @@ async fn pieces(stage: &Stage) {
 async fn big_data_for_an_offline_friend(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     for command in [Command::BigString, Command::BigBinary] {
         alice.send(big_frame(command, &id, b"data")).await;
     }
     alice.has_nothing_of(Command::Ack).await;
-    let mut raw = stage.connect(stage.far()).await;
-    raw.login(&stage.name("bob"), "secret").await;
+    let mut raw = stage.returning(stage.far(), "bob").await;
     assert_eq!(raw.offline().await, []);
     let mut bob = Person { id, raw };
     for command in [Command::BigString, Command::BigBinary] {
@@ -171,8 +172,7 @@ async fn non_friends(stage: &Stage) {
 }
 
 async fn a_room(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let room = alice.create_room().await;
     let ack = bob.subscribe(&room, false).await;
     assert_eq!((ack.ok, ack.t, ack.n.as_deref()), (true, Some(5), Some(&*room)));
@@ -193,8 +193,7 @@ async fn a_room(stage: &Stage) {
 }
 
 async fn forms(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let room = alice.create_room().await;
     for binary in [false, true, false] {
         assert!(
@@ -220,8 +219,7 @@ async fn forms(stage: &Stage) {
 }
 
 async fn foreign_pushes(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let room = alice.create_room().await;
     bob.push(&room, b"mine").await;
     let ack = bob.ack(Command::Stream).await;
@@ -229,8 +227,7 @@ async fn foreign_pushes(stage: &Stage) {
 }
 
 async fn foreign_removals(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let room = alice.create_room().await;
     bob.done(virtual_room::REMOVE, &room, None).await;
     assert!(bob.subscribe(&room, true).await.ok);
@@ -257,8 +254,7 @@ async fn unknown_forms(stage: &Stage) {
 }
 
 async fn push_permission(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let room = alice.create_room().await;
     assert!(alice.subscribe(&room, false).await.ok);
     let id = bob.id.clone();
@@ -283,8 +279,7 @@ async fn push_permission(stage: &Stage) {
 }
 
 async fn unsubscribed(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let (one, other) = (alice.create_room().await, alice.create_room().await);
     for room in [&one, &other] {
         assert!(bob.subscribe(room, false).await.ok);
@@ -297,8 +292,7 @@ async fn unsubscribed(stage: &Stage) {
 }
 
 async fn ended_connections(stage: &Stage) {
-    let mut alice = stage.person(stage.near(), "alice").await;
-    let mut bob = stage.person(stage.far(), "bob").await;
+    let (mut alice, mut bob) = stage.non_friends().await;
     let mut carol = stage.person(stage.far(), "carol").await;
     let room = alice.create_room().await;
     for person in [&mut bob, &mut carol] {
@@ -307,7 +301,7 @@ async fn ended_connections(stage: &Stage) {
     alice.push(&room, b"heard").await;
     assert_eq!(bob.stream().await.body, b"heard");
     let id = bob.id.clone();
-    bob.leaves().await;
+    bob.close().await;
     let mut bob = stage.online(stage.far(), "bob", id).await;
     alice.push(&room, b"unheard").await;
     // All subscribers on one node get a frame at the same time.
@@ -320,7 +314,7 @@ async fn ended_connections(stage: &Stage) {
 async fn idle_rooms(stage: &Stage) {
     let mut bob = stage.person(stage.far(), "bob").await;
     let room = stage.idle_room();
-    until("it is gone", async || !bob.subscribe(room, false).await.ok).await;
+    eventually("it is gone", async || !bob.subscribe(room, false).await.ok).await;
     assert_eq!(refusal(&bob.subscribe(room, false).await), 5101);
 }
 

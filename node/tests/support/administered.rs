@@ -1,7 +1,7 @@
 //! A cluster with admin credentials: a token of each role, and a console user.
 
 use super::raw::DOMAIN;
-use super::{TestCluster, http};
+use super::{TestCluster, eventually, http};
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::{Command as Process, Stdio};
@@ -42,6 +42,39 @@ fn make_user(name: &str, password: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+impl TestCluster {
+    /// Calls the admin API with a token, and returns the status and the body. A null body is not sent. `node` wraps around.
+    pub async fn admin_call(
+        &self,
+        node: usize,
+        token: &str,
+        what: (&str, &str),
+        body: Value,
+    ) -> (u16, Value) {
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        self.admin_send(node, token, what, body.as_bytes()).await
+    }
+
+    /// As [`Self::admin_call`], with a body of any form.
+    pub async fn admin_send(
+        &self,
+        node: usize,
+        token: &str,
+        (method, path): (&str, &str),
+        body: &[u8],
+    ) -> (u16, Value) {
+        let port = self.nodes[node % self.nodes.len()].admin_port;
+        let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
+        let response = http::request_with(port, (method, &path), &[("Authorization", &bearer)], body).await;
+        let (code, body) = response.unwrap();
+        (code, serde_json::from_slice(&body).unwrap_or_default())
+    }
+}
+
 impl Administered {
     pub async fn start(nodes: usize, more: &str) -> Self {
         Self::start_on(TestCluster::prepare(nodes, &["d0", "d1"]), more).await
@@ -78,29 +111,28 @@ impl Administered {
         }
     }
 
-    /// Calls the admin API with a token, and returns the status and the body. A null body is not sent.
+    /// As [`TestCluster::admin_call`].
     pub async fn call(&self, node: usize, token: &str, what: (&str, &str), body: Value) -> (u16, Value) {
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
-        self.send(node, token, what, body.as_bytes()).await
+        self.cluster.admin_call(node, token, what, body).await
     }
 
-    pub async fn send(
-        &self,
-        node: usize,
-        token: &str,
-        (method, path): (&str, &str),
-        body: &[u8],
-    ) -> (u16, Value) {
-        let port = self.cluster.nodes[node % self.cluster.nodes.len()].admin_port;
-        let bearer = format!("Bearer {token}");
-        let (method, path) = (method, format!("/api/v1{path}"));
-        let answer = http::request_with(port, (method, &path), &[("Authorization", &bearer)], body).await;
-        let (code, body) = answer.unwrap();
-        (code, serde_json::from_slice(&body).unwrap_or_default())
+    /// Calls the admin API of the first node with the role `admin`.
+    pub async fn api(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
+        self.call(0, &self.admin, (method, path), body).await
+    }
+
+    /// Reads from the admin API with the role `read`.
+    pub async fn get(&self, node: usize, path: &str) -> (u16, Value) {
+        self.call(node, &self.read, ("GET", path), Value::Null).await
+    }
+
+    /// Waits until a node lists no deletion in progress.
+    pub async fn await_deletions(&self, node: usize) {
+        eventually("no deletion is in progress", async || {
+            let (code, listed) = self.get(node, "/deletions").await;
+            code == 200 && listed["deletions"] == json!([])
+        })
+        .await;
     }
 
     /// Calls the tim 2.0 admin API as the console user.
@@ -124,7 +156,7 @@ impl Administered {
     pub async fn await_online(&self, node: usize, account: &str) {
         let path = format!("/accounts/{account}/sessions");
         let online = async {
-            while self.call(node, &self.read, ("GET", &path), Value::Null).await.1["online"] != true {
+            while self.get(node, &path).await.1["online"] != true {
                 tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             }
         };
@@ -134,7 +166,7 @@ impl Administered {
     /// Registers an account through the admin API, and returns its ID.
     pub async fn register(&self, name: &str) -> String {
         let body = json!({"name": name, "password": "secret", "domain": DOMAIN});
-        let (code, made) = self.call(0, &self.admin, ("POST", "/accounts"), body).await;
+        let (code, made) = self.api("POST", "/accounts", body).await;
         assert_eq!(code, 201, "{made}");
         made["account"].as_str().unwrap().to_owned()
     }

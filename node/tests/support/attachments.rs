@@ -1,7 +1,7 @@
 //! A cluster's attachment store.
 
 use super::database::Seaweed;
-use super::{TestCluster, replace_file};
+use super::{TestCluster, eventually, replace_file};
 use std::path::{Path, PathBuf};
 
 impl TestCluster {
@@ -50,6 +50,17 @@ impl TestCluster {
         (complete, files.len() - complete)
     }
 
+    /// Waits until the store holds `count` complete files and no parts.
+    pub async fn until_files(&self, count: usize) {
+        let what = format!("{count} complete files and no parts");
+        eventually(&what, async || self.attachment_counts() == (count, 0)).await;
+    }
+
+    /// Waits until a copy has saved its first part.
+    pub async fn until_copying(&self) {
+        eventually("a copy is under way", async || self.attachment_counts().1 >= 2).await;
+    }
+
     /// All files in that directory, including unfinished ones.
     pub fn attachment_files(&self) -> Vec<PathBuf> {
         let list = |path: &Path| std::fs::read_dir(path).into_iter().flatten().flatten();
@@ -67,4 +78,11 @@ impl TestCluster {
             lines => format!("[attachments]\n{lines}\n"),
         }
     }
+}
+
+/// Returns a file's content. Its period is prime, so that a misplaced part shows.
+pub fn content(size: usize) -> Vec<u8> {
+    let mut content = (0..=250).collect::<Vec<u8>>().repeat(size / 251 + 1);
+    content.truncate(size);
+    content
 }

@@ -154,7 +154,7 @@ impl Pair {
         assert_eq!(
             texts(&order),
             texts(&expected),
-            "nothing lost, doubled or reordered"
+            "nothing lost, duplicated or reordered"
         );
         assert_eq!(order, expected, "echo and delivery have the same number");
         expected

@@ -45,10 +45,15 @@ impl Raw {
         let mut client = Self::connect(port).await;
         client.encoding = encoding;
         client
-            .send_struct(Command::Auth, &messenger_auth(name, device))
+            .accepted(Command::Auth, &messenger_auth(name, device))
             .await;
-        let ack = client.ack(Command::Auth).await;
-        assert!(ack.ok, "{ack:?}");
+        client
+    }
+
+    /// As [`Self::messenger`], and fetches the offline messages.
+    pub async fn online(port: u16, name: &str, device: Option<&str>, encoding: Encoding) -> Self {
+        let mut client = Self::messenger(port, name, device, encoding).await;
+        client.offline().await;
         client
     }
 

@@ -31,6 +31,7 @@ pub mod older_node;
 pub mod operator;
 pub mod operators;
 pub mod people;
+pub mod person;
 pub mod raw;
 pub mod receiver;
 pub mod redis;
@@ -137,6 +138,15 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
         .collect()
 }
 
+/// Polls every 50 ms until a condition holds, and panics with `what` after [`PATIENCE`].
+pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "timed out: {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 impl TestCluster {
     /// Creates the files and ports of `count` nodes on SQLite databases, without starting them.
     pub fn prepare(count: usize, databases: &[&str]) -> Self {
@@ -209,9 +219,23 @@ impl TestCluster {
 
     /// [`Self::prepare`] and [`Self::run_all`].
     pub async fn start(count: usize, databases: &[&str]) -> Self {
+        Self::start_with(count, databases, "").await
+    }
+
+    /// As [`Self::start`], with further sections in every node's configuration.
+    pub async fn start_with(count: usize, databases: &[&str], extra: &str) -> Self {
         let mut cluster = Self::prepare(count, databases);
+        extra.clone_into(&mut cluster.extra);
         cluster.run_all().await;
         cluster
+    }
+
+    /// Moves the databases of a prepared cluster to a server.
+    pub fn use_server(&self, server: &database::Server) {
+        for name in &self.databases {
+            let dsn = server.dsn(&server.create_database().unwrap());
+            replace_file(&self.directory.path().join("dsn").join(name), &dsn);
+        }
     }
 
     /// As [`TestCluster::start`], but an account may have ten sessions instead of one.
@@ -272,6 +296,35 @@ impl TestCluster {
             transport,
         );
         node.running = Some(Running::InProcess(running));
+    }
+
+    /// [`Self::spawn`] and [`Self::ready`].
+    pub async fn run(&mut self, index: usize) {
+        self.spawn(index);
+        self.ready(index).await;
+    }
+
+    /// [`Self::kill`] and [`Self::run`].
+    pub async fn restart(&mut self, index: usize) {
+        self.kill(index);
+        self.run(index).await;
+    }
+
+    /// Runs a subcommand of `tim-node` on `place`, with the first node's configuration. The error is its last line of output.
+    pub fn subcommand(&self, arguments: &[&str], place: &Path) -> Result<(), String> {
+        self.write_configs();
+        let config = self.nodes[0].directory.join("node.toml");
+        let mut command = Command::new(node_binary());
+        command.args(arguments).arg(place).arg("--config").arg(config);
+        let output = command.output().unwrap();
+        match output.status.success() {
+            true => Ok(()),
+            false => Err(String::from_utf8_lossy(&output.stderr)
+                .lines()
+                .last()
+                .unwrap()
+                .to_owned()),
+        }
     }
 
     /// Starts one node's process with a private tmpfs of `mebibytes` MiB as its database directory. The mount ends with
@@ -486,6 +539,30 @@ log_filter = "info,tim_node=debug"
         serde_json::from_str(&body).unwrap()
     }
 
+    /// Returns the body of `/metrics`.
+    pub async fn metrics(&self, index: usize) -> String {
+        http::get(self.nodes[index].admin_port, "/metrics")
+            .await
+            .unwrap()
+            .1
+    }
+
+    /// Waits until `wanted` holds for a node's `/status`.
+    pub async fn until_status(&self, index: usize, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
+        let fits = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
+        self.until(index, "/status", what, fits).await;
+    }
+
+    /// Waits until the body of a path of a node's admin port contains a text, and returns the body.
+    pub async fn until_text(&self, index: usize, path: &str, text: &str) -> String {
+        self.until(index, path, text, |_, body| body.contains(text)).await
+    }
+
+    /// Returns a node's client port.
+    pub fn port(&self, index: usize) -> u16 {
+        self.nodes[index].client_port
+    }
+
     /// Polls a path of a node's admin port until `wanted` holds for the status and the body. Returns the body.
     pub async fn until(
         &self,
@@ -506,7 +583,7 @@ log_filter = "info,tim_node=debug"
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         panic!(
-            "node {index} did not become: {what}. {path} said last: {last}\nlog:\n{}",
+            "node {index} timed out: {what}. Last response of {path}: {last}\nlog:\n{}",
             self.log(index)
         );
     }
@@ -522,14 +599,9 @@ log_filter = "info,tim_node=debug"
 
     /// Waits until one node has `count` serving nodes in its view.
     pub async fn see_each_other_at(&self, index: usize, count: usize) {
-        self.until(index, "/status", "so many in view", |_, body| {
-            let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
-            let members = status["view"]["members"].as_array().cloned().unwrap_or_default();
-            members
-                .iter()
-                .filter(|member| member["state"] == "serving")
-                .count()
-                == count
+        self.until_status(index, &format!("{count} nodes in view"), |status| {
+            let members = status["view"]["members"].as_array().into_iter().flatten();
+            members.filter(|member| member["state"] == "serving").count() == count
         })
         .await;
     }
@@ -559,12 +631,7 @@ log_filter = "info,tim_node=debug"
         // A notice that a login's search finds is held back for seconds, in which a short retention can delete it.
         first.offline().await;
         second.offline().await;
-        first.add_friend(&ids.1).await;
-        second.notice(4).await;
-        second.add_friend(&ids.0).await;
-        for friend in [&mut first, &mut second] {
-            friend.notice(5).await;
-        }
+        person::befriend((&mut first, &ids.0), (&mut second, &ids.1)).await;
         first.close().await;
         second.close().await;
         // Confirmations become durable a moment after they were sent.

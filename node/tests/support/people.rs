@@ -1,12 +1,11 @@
 //! Named accounts with sessions, for tests of rooms.
 
 use super::TestCluster;
+use super::person::{nodes_query, room_change};
 use super::raw::Raw;
 use std::collections::BTreeMap;
-use tim_wire::structs::{business, message_kind, node_kind, operation};
-use tim_wire::{
-    Command, Encoding, ServerFrame, Tid, TimAck, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct,
-};
+use tim_wire::structs::{business, message_kind, node_kind};
+use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, TimRoomBean};
 
 pub const PRIVATE: i64 = 1;
 pub const OPEN: i64 = 2;
@@ -68,18 +67,7 @@ impl People {
     }
 
     pub async fn room(&mut self, founder: &str, kind: i64) -> String {
-        let request = TimReq {
-            rtype: Some(business::NEW_ROOM),
-            node: Some("the topic".to_owned()),
-            req_int: Some(kind),
-            ..TimReq::default()
-        };
-        let founder = self.at(founder);
-        founder.send_struct(Command::Business, &request).await;
-        let ack = founder.ack(Command::Business).await;
-        assert!(ack.ok, "{ack:?}");
-        assert_eq!(ack.t, Some(i64::from(business::NEW_ROOM)));
-        ack.n.unwrap()
+        self.at(founder).new_room(kind, &[]).await
     }
 
     pub async fn ask(&mut self, who: &str, rtype: i32, room: &str, other: Option<&str>) {
@@ -112,8 +100,7 @@ impl People {
     }
 
     pub async fn say(&mut self, who: &str, room: &str, text: &str) {
-        let message = to_room(room, operation::NORMAL, text);
-        self.at(who).send_struct(Command::Message, &message).await;
+        self.at(who).say_in(room, text).await;
     }
 
     /// Returns and confirms the next message, which must be a room message.
@@ -136,38 +123,23 @@ impl People {
 
     /// Requests a list. Returns `None` if it is empty, in which case the node sends no response.
     pub async fn list(&mut self, who: &str, rtype: i32, room: Option<&str>) -> Option<TimNodes> {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: room.map(str::to_owned),
-            ..TimReq::default()
-        };
-        let client = self.at(who);
-        client.send_struct(Command::Business, &request).await;
-        nothing_or_nodes(client).await
+        self.at(who).asks(rtype, room.unwrap_or_default()).await;
+        self.at(who).nodes_if_any().await
     }
 
     pub async fn info(&mut self, who: &str, room: &str) -> Option<TimRoomBean> {
-        let query = TimNodes {
-            ntype: node_kind::ROOM_INFO,
-            nodelist: Some(vec![room.to_owned()]),
-            ..TimNodes::default()
-        };
-        let client = self.at(who);
-        client.send_struct(Command::Nodes, &query).await;
-        let found = nothing_or_nodes(client).await.unwrap();
+        let found = self
+            .at(who)
+            .query(&nodes_query(node_kind::ROOM_INFO, &[room]))
+            .await;
         assert_eq!(found.ntype, node_kind::ROOM_INFO);
         found.roommap.unwrap_or_default().remove(room)
     }
 
     pub async fn modify(&mut self, who: &str, room: &str, bean: TimRoomBean) -> TimAck {
-        let change = TimNodes {
-            ntype: node_kind::MODIFY_ROOM,
-            roommap: Some(BTreeMap::from([(room.to_owned(), bean)])),
-            ..TimNodes::default()
-        };
-        let client = self.at(who);
-        client.send_struct(Command::Nodes, &change).await;
-        client.ack(Command::Nodes).await
+        self.at(who)
+            .ack_of(Command::Nodes, &room_change(room, bean))
+            .await
     }
 
     /// Asserts that no frame arrives before the response to a ping.
@@ -180,28 +152,9 @@ impl People {
     }
 }
 
-async fn nothing_or_nodes(client: &mut Raw) -> Option<TimNodes> {
-    client
-        .send(tim_wire::frame::empty_client_frame(
-            Command::Ping,
-            client.encoding,
-        ))
-        .await;
-    let answered = |frame: &ServerFrame| matches!(frame.command(), Some(Command::Nodes | Command::Ping));
-    let frame = client.frame_where(answered).await;
-    if frame.command() == Some(Command::Ping) {
-        return None;
-    }
-    client.frame(Command::Ping).await;
-    Some(TimNodes::decode_payload(&frame.payload, client.encoding).unwrap())
-}
-
 pub fn to_room(room: &str, od_type: i8, text: &str) -> TimMessage {
     TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type,
-        room_tid: Some(Tid::of(room)),
         data_string: Some(text.to_owned()),
-        ..TimMessage::default()
+        ..TimMessage::to_room(room, od_type)
     }
 }

@@ -155,7 +155,7 @@ impl Raw {
         self.socket.send(ping).await.unwrap();
         loop {
             let message = tokio::time::timeout(PATIENCE, self.socket.next()).await;
-            match message.expect("an answer in time").unwrap().unwrap() {
+            match message.expect("a pong in time").unwrap().unwrap() {
                 Message::Pong(payload) => return payload,
                 Message::Binary(frame) => self.waiting.push(ServerFrame::parse(frame).unwrap()),
                 other => panic!("{other:?}"),
@@ -328,12 +328,8 @@ impl Raw {
 
     /// Skips messages up to the next notice of a business type, and returns it.
     pub async fn notice(&mut self, business_type: i32) -> TimMessage {
-        loop {
-            let message = self.message().await;
-            if message.bn_type == Some(business_type) {
-                return message;
-            }
-        }
+        self.skip_to(|message| message.bn_type == Some(business_type))
+            .await
     }
 
     pub async fn add_friend(&mut self, account: &str) {

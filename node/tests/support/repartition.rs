@@ -2,6 +2,7 @@
 
 use super::{PATIENCE, TestCluster, operator};
 use std::time::Duration;
+use tim_proto::control::v1::RepartitionPhase;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
     Repartition, RepartitionOperation, RepartitionStatusRequest, StartRepartitionRequest,
@@ -74,4 +75,21 @@ pub async fn until(control: &mut Control, id: &str, wanted: impl Fn(&Repartition
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// Returns a request that moves the slots from `at` upwards to `d1`.
+pub fn split_request(id: &str, at: u32, write_pause_max_ms: u32) -> StartRepartitionRequest {
+    StartRepartitionRequest {
+        operation_id: id.to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at,
+        target_database: "d1".to_owned(),
+        write_pause_max_ms,
+        ..Default::default()
+    }
+}
+
+/// Waits until a repartition is in a phase.
+pub async fn until_phase(control: &mut Control, id: &str, phase: RepartitionPhase) -> Repartition {
+    until(control, id, |found| found.phase() == phase).await
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tim_client::Client;
-use tim_wire::structs::{business, operation};
-use tim_wire::{Command, TimMessage, TimReq};
+use tim_wire::TimMessage;
+use tim_wire::structs::operation;
 use tokio::task::JoinHandle;
 
 /// Texts with their `mid`s.
@@ -78,7 +78,7 @@ impl TalkingRoom {
         for (own, heard) in heard {
             let of_others = said.iter().filter(|(mid, _)| !own.contains(mid));
             let expected: Texts = of_others.map(|(mid, text)| (text.clone(), *mid)).collect();
-            assert_eq!(in_order(heard), expected, "nothing lost, doubled or reordered");
+            assert_eq!(in_order(heard), expected, "nothing lost, duplicated or reordered");
         }
         // Clients leave out a message that was stored twice. The history does not.
         assert_eq!(history(&clients[0], &self.room).await, said);
@@ -136,24 +136,8 @@ async fn room_of(cluster: &TestCluster, names: &[String]) -> String {
         ids.push(cluster.register(0, name).await);
     }
     let mut founder = cluster.login(0, &names[0]).await;
-    let create = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("talk".to_owned()),
-        req_int: Some(super::people::OPEN),
-        ..TimReq::default()
-    };
-    founder.send_struct(Command::Business, &create).await;
-    let room = founder.ack(Command::Business).await.n.unwrap();
-    for id in &ids[1..] {
-        let pull = TimReq {
-            rtype: Some(business::PULL_ROOM),
-            node: Some(room.clone()),
-            node2: Some(id.clone()),
-            ..TimReq::default()
-        };
-        founder.send_struct(Command::Business, &pull).await;
-        assert!(founder.ack(Command::Business).await.ok);
-    }
+    let members: Vec<&str> = ids[1..].iter().map(String::as_str).collect();
+    let room = founder.new_room(super::people::OPEN, &members).await;
     founder.close().await;
     room
 }

@@ -5,26 +5,25 @@
     clippy::unwrap_used,
     clippy::panic,
     clippy::too_many_lines,
-    reason = "tests stop at the first surprise, and a scenario is told in one piece"
+    reason = "tests, with each scenario in one function"
 )]
 
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::databases::Databases;
+use crate::support::people::PRIVATE;
+use crate::support::person::nodes_query;
 use crate::support::raw::{self, Raw};
-use crate::support::{PATIENCE, TestCluster, operator};
+use crate::support::repartition::{split_request, until_phase};
+use crate::support::{TestCluster, operator};
 use serde_json::{Value, json};
-use std::time::Duration;
 use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, NodeName, RoomId, Seq};
 use tim_core::placement;
-use tim_proto::control::v1::{
-    RepartitionOperation, RepartitionPhase, RepartitionStatusRequest, StartRepartitionRequest,
-};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_store::{EntriesAfter, PositionQuery};
-use tim_wire::structs::{business, message_kind, node_kind, operation};
-use tim_wire::{Command, Encoding, Tid, TimMessage, TimNodes, TimReq, TimUserBean, WireStruct};
-use tokio::time::Instant;
+use tim_wire::structs::node_kind;
+use tim_wire::{Command, Encoding, TimNodes, TimUserBean};
 
 const MORE: &str =
     "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n[accounts.deletion]\nsettle_seconds = 8";
@@ -34,60 +33,9 @@ async fn start(nodes: usize, kind: Option<Kind>) -> (Administered, Option<Server
     let cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     let server = kind.map(|kind| Server::start(kind).unwrap());
     if let Some(server) = &server {
-        for name in &cluster.databases {
-            let dsn = server.dsn(&server.create_database().unwrap());
-            std::fs::write(cluster.directory.path().join("dsn").join(name), dsn).unwrap();
-        }
+        cluster.use_server(server);
     }
     (Administered::start_on(cluster, MORE).await, server)
-}
-
-async fn room(founder: &mut Raw, members: &[&str]) -> String {
-    let request = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("the topic".to_owned()),
-        req_int: Some(1),
-        ..TimReq::default()
-    };
-    founder.send_struct(Command::Business, &request).await;
-    let room = founder.ack(Command::Business).await.n.unwrap();
-    for member in members {
-        let request = TimReq {
-            rtype: Some(business::PULL_ROOM),
-            node: Some(room.clone()),
-            node2: Some((*member).to_owned()),
-            ..TimReq::default()
-        };
-        founder.send_struct(Command::Business, &request).await;
-        assert!(founder.ack(Command::Business).await.ok);
-    }
-    room
-}
-
-async fn say_in(raw: &mut Raw, room: &str, text: &str) {
-    let message = TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type: operation::NORMAL,
-        room_tid: Some(Tid::of(room)),
-        data_string: Some(text.to_owned()),
-        ..TimMessage::default()
-    };
-    raw.send_struct(Command::Message, &message).await;
-    let echo = raw.message().await;
-    assert_eq!(echo.data_string.as_deref(), Some(text));
-}
-
-/// Waits until a node lists no deletion in progress.
-async fn until_done(it: &Administered, node: usize) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let (code, listed) = it.call(node, &it.read, ("GET", "/deletions"), Value::Null).await;
-        if code == 200 && listed["deletions"].as_array().is_some_and(Vec::is_empty) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{code} {listed}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
 }
 
 impl Databases {
@@ -138,9 +86,7 @@ fn deleting_node(cluster: &TestCluster, account: &AccountId) -> usize {
 
 async fn is_refused(port: u16) {
     let mut late = Raw::connect(port).await;
-    late.send_struct(Command::Auth, &raw::auth("alice", "secret"))
-        .await;
-    let told = late.ack(Command::Auth).await;
+    let told = late.ack_of(Command::Auth, &raw::auth("alice", "secret")).await;
     assert_eq!((told.ok, told.error.unwrap().code), (false, Some(4105)));
 }
 
@@ -155,14 +101,14 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     }
     let mut friend = it.cluster.login(1, "bob").await;
     friend.offline().await;
-    let room = room(&mut devices[0], &[&bob, &carol]).await;
+    let room = devices[0].new_room(PRIVATE, &[&bob, &carol]).await;
     for device in &mut devices[1..] {
         // Only the first device gets the acks of its requests.
         device.ping().await;
     }
     devices[0].say(&bob, "a secret").await;
     devices[0].message().await;
-    say_in(&mut devices[0], &room, "a secret for all").await;
+    devices[0].says_in(&room, "a secret for all").await;
     let nickname = json!({"nickname": "Ally"});
     let path = format!("/accounts/{alice}/profile");
     let (code, _) = it.call(0, &it.operate, ("PATCH", &path), nickname).await;
@@ -175,14 +121,14 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
         200
     );
     let path = format!("/accounts/{alice}/tokens");
-    let (_, token) = it.call(0, &it.admin, ("POST", &path), Value::Null).await;
+    let (_, token) = it.api("POST", &path, Value::Null).await;
 
     let id = AccountId::new(&alice).unwrap();
     let victim = deleting_node(&it.cluster, &id);
     let path = format!("/accounts/{alice}");
     let (code, problem) = it.call(0, &it.operate, ("DELETE", &path), Value::Null).await;
     assert_eq!((code, problem["code"].as_str()), (403, Some("TIM-A103")));
-    let (code, begun) = it.call(0, &it.admin, ("DELETE", &path), Value::Null).await;
+    let (code, begun) = it.api("DELETE", &path, Value::Null).await;
     assert_eq!(
         (code, begun["deletion"]["messages"].as_str()),
         (202, Some("erase")),
@@ -197,7 +143,7 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     }
     it.cluster.kill(victim);
     let alive = (victim + 1) % 3;
-    let port = it.cluster.nodes[alive].client_port;
+    let port = it.cluster.port(alive);
     is_refused(port).await;
     let again = raw::post(
         port,
@@ -206,19 +152,20 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
         &raw::auth("alice", "other"),
     )
     .await;
-    assert_eq!(again.error.unwrap().code, Some(4101), "nobody gets its id");
+    assert_eq!(
+        again.error.unwrap().code,
+        Some(4101),
+        "its ID cannot be registered"
+    );
     let mut with_token = Raw::connect(port).await;
     let auth = tim_wire::TimAuth {
         token: Some(tim_wire::Token::Text(token["token"].as_str().unwrap().to_owned())),
         ..tim_wire::TimAuth::default()
     };
     with_token.send_struct(Command::Auth, &auth).await;
-    assert_eq!(
-        with_token.ack(Command::Auth).await.error.unwrap().code,
-        Some(4115)
-    );
+    assert_eq!(with_token.error_code(Command::Auth).await, 4115);
 
-    until_done(&it, alive).await;
+    it.await_deletions(alive).await;
     let mut friend = it.cluster.login(alive, "bob").await;
     let missed = friend.offline().await;
     assert!(
@@ -228,19 +175,12 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
         "{missed:?}"
     );
     friend.say(&alice, "are you there?").await;
-    assert_eq!(friend.ack(Command::Message).await.error.unwrap().code, Some(4106));
+    assert_eq!(friend.error_code(Command::Message).await, 4106);
     friend.add_friend(&alice).await;
-    assert_eq!(
-        friend.ack(Command::Business).await.error.unwrap().code,
-        Some(4106)
-    );
+    assert_eq!(friend.error_code(Command::Business).await, 4106);
     // Bob joined first, so he inherits the room.
-    say_in(&mut friend, &room, "mine now").await;
-    let asked = TimNodes {
-        ntype: node_kind::ROOM_INFO,
-        nodelist: Some(vec![room.clone()]),
-        ..TimNodes::default()
-    };
+    friend.says_in(&room, "mine now").await;
+    let asked = nodes_query(node_kind::ROOM_INFO, &[&room]);
     friend.send_struct(Command::Nodes, &asked).await;
     let frame = friend.frame(Command::Nodes).await;
     let told = String::from_utf8_lossy(&frame.payload).into_owned();
@@ -272,9 +212,8 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     assert_eq!(members.len(), 2);
     let (database, epoch) = looked.at(id.as_bytes());
     assert_eq!(database.find_account(epoch, &id).await.unwrap(), None);
-    it.cluster.spawn(victim);
-    it.cluster.ready(victim).await;
-    is_refused(it.cluster.nodes[victim].client_port).await;
+    it.cluster.run(victim).await;
+    is_refused(it.cluster.port(victim)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -304,15 +243,7 @@ async fn deletion_completes_during_a_split() {
         ids.push(it.cluster.friends(&one, &other).await);
     }
     let mut control = operator::connect(&it.cluster, 0).await;
-    let request = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        from: 0,
-        at: placement::SLOT_COUNT / 2,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 1_000,
-        ..Default::default()
-    };
+    let request = split_request("split", placement::SLOT_COUNT / 2, 1_000);
     assert_eq!(
         control
             .start_repartition(request)
@@ -324,20 +255,10 @@ async fn deletion_completes_during_a_split() {
     );
     for (one, _) in &ids {
         let path = format!("/accounts/{one}?messages=keep");
-        assert_eq!(it.call(0, &it.admin, ("DELETE", &path), Value::Null).await.0, 202);
+        assert_eq!(it.api("DELETE", &path, Value::Null).await.0, 202);
     }
-    until_done(&it, 0).await;
-    loop {
-        let status = RepartitionStatusRequest {
-            operation_id: "split".to_owned(),
-        };
-        let reply = control.repartition_status(status).await.unwrap().into_inner();
-        match reply.repartition.unwrap().phase() {
-            RepartitionPhase::Succeeded => break,
-            RepartitionPhase::Failed | RepartitionPhase::Cancelled => panic!("the split has failed"),
-            _ => tokio::time::sleep(Duration::from_millis(50)).await,
-        }
-    }
+    it.await_deletions(0).await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     // Clients show a kept message only if its author has a profile.
     let query = TimNodes {
         ntype: node_kind::USER_INFO,
@@ -345,9 +266,7 @@ async fn deletion_completes_during_a_split() {
         ..TimNodes::default()
     };
     let mut friend = it.cluster.login(0, "other-0").await;
-    friend.send_struct(Command::Nodes, &query).await;
-    let told = friend.frame(Command::Nodes).await;
-    let told = TimNodes::decode_payload(&told.payload, friend.encoding).unwrap();
+    let told = friend.query(&query).await;
     let profiles = told.usermap.unwrap();
     assert_eq!(profiles.len(), ids.len());
     assert!(

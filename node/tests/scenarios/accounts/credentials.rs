@@ -10,19 +10,9 @@ use crate::support::raw::{self, DOMAIN, Raw};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::extension::{TimRequest, login, op};
-use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, TimAuth, TimReq, Token};
+use tim_wire::{Command, Encoding, TimAuth, Token};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
-
-async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<Raw, i32> {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, auth).await;
-    match client.login_answer().await.error {
-        Some(error) => Err(error.code.unwrap()),
-        None => Ok(client),
-    }
-}
 
 fn with_credential(token: &str, device: &str) -> TimAuth {
     let extend = [(login::CREDENTIAL, token), (login::DEVICE, device)];
@@ -38,7 +28,7 @@ fn with_credential(token: &str, device: &str) -> TimAuth {
 
 /// Returns the error code of a login of the phone.
 async fn refusal(cluster: &TestCluster, token: &str) -> Option<i32> {
-    log_in(cluster, 0, &with_credential(token, "phone")).await.err()
+    cluster.try_login(0, &with_credential(token, "phone")).await.err()
 }
 
 async fn issue(client: &mut Raw) -> Result<String, i32> {
@@ -50,7 +40,8 @@ async fn issue(client: &mut Raw) -> Result<String, i32> {
 
 /// Logs Alice's phone in with the password, and returns its session and a new credential.
 async fn phone(cluster: &TestCluster) -> (Raw, String) {
-    let mut client = log_in(cluster, 0, &messenger_auth("alice", Some("phone")))
+    let mut client = cluster
+        .try_login(0, &messenger_auth("alice", Some("phone")))
         .await
         .unwrap();
     let token = issue(&mut client).await.unwrap();
@@ -58,7 +49,8 @@ async fn phone(cluster: &TestCluster) -> (Raw, String) {
 }
 
 async fn remove_phone(cluster: &TestCluster) {
-    let mut laptop = log_in(cluster, 0, &messenger_auth("alice", Some("laptop")))
+    let mut laptop = cluster
+        .try_login(0, &messenger_auth("alice", Some("laptop")))
         .await
         .unwrap();
     let removal = TimRequest {
@@ -66,18 +58,6 @@ async fn remove_phone(cluster: &TestCluster) {
         ..request(op::REMOVE_DEVICE)
     };
     laptop.call(removal).await;
-}
-
-/// Sets the same password again.
-async fn change_password(session: &mut Raw) {
-    let request = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some("secret".to_owned()),
-        req_str2: Some("secret".to_owned()),
-        ..TimReq::default()
-    };
-    session.send_struct(Command::Business, &request).await;
-    assert!(session.ack(Command::Business).await.ok);
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,10 +70,14 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     let (_, token) = phone(cluster).await;
     assert_eq!(refusal(cluster, &replaced).await, Some(4115));
     assert_eq!(
-        log_in(cluster, 0, &with_credential(&token, "laptop")).await.err(),
+        cluster
+            .try_login(0, &with_credential(&token, "laptop"))
+            .await
+            .err(),
         Some(4115)
     );
-    let mut session = log_in(cluster, 1, &with_credential(&token, "phone"))
+    let mut session = cluster
+        .try_login(1, &with_credential(&token, "phone"))
         .await
         .unwrap();
     session.say(&bob, "hello").await;
@@ -102,14 +86,7 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
         (&*from.node, from.domain.as_deref(), from.extend),
         (&*alice, Some(DOMAIN), None)
     );
-    let (_, listed) = it
-        .call(
-            0,
-            &it.read,
-            ("GET", &format!("/accounts/{alice}/devices")),
-            Value::Null,
-        )
-        .await;
+    let (_, listed) = it.get(0, &format!("/accounts/{alice}/devices")).await;
     assert!(
         listed["devices"][0]["credentialExpiresUnixMillis"].is_i64(),
         "{listed}"
@@ -121,7 +98,7 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
         ..request(op::DELETE_ACCOUNT)
     };
     assert_eq!(session.try_call(deletion).await.error.unwrap().code, Some(4105));
-    change_password(&mut session).await;
+    session.change_password("secret", "secret").await;
     let renewed = issue(&mut session).await.unwrap();
     assert_eq!(
         (refusal(cluster, &token).await, refusal(cluster, &renewed).await),
@@ -129,7 +106,8 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     );
 
     remove_phone(cluster).await;
-    log_in(cluster, 0, &messenger_auth("alice", Some("phone")))
+    cluster
+        .try_login(0, &messenger_auth("alice", Some("phone")))
         .await
         .unwrap();
     assert_eq!(refusal(cluster, &renewed).await, Some(4115));
@@ -140,13 +118,7 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     cluster.advance(Duration::from_secs(61)).await;
     assert_eq!(refusal(cluster, &token).await, Some(4115));
     let (_, token) = phone(cluster).await;
-    it.call(
-        0,
-        &it.admin,
-        ("DELETE", &format!("/accounts/{alice}")),
-        Value::Null,
-    )
-    .await;
+    it.api("DELETE", &format!("/accounts/{alice}"), Value::Null).await;
     assert_eq!(refusal(cluster, &token).await, Some(4115));
 }
 
@@ -172,23 +144,17 @@ async fn administrators_revoke(it: &Administered, alice: &str) {
 async fn only_named_password_sessions_get_one(cluster: &TestCluster) {
     let password = raw::auth("alice", "secret");
     assert_eq!(
-        issue(&mut log_in(cluster, 0, &password).await.unwrap()).await,
+        issue(&mut cluster.try_login(0, &password).await.unwrap()).await,
         Err(4104)
     );
-    let token = raw::post(
-        cluster.nodes[0].client_port,
-        Command::Token,
-        Encoding::Thrift,
-        &password,
-    )
-    .await;
+    let token = raw::post(cluster.port(0), Command::Token, Encoding::Thrift, &password).await;
     let by_token = TimAuth {
         pwd: None,
         token: token.n.map(Token::Text),
         ..messenger_auth("alice", Some("tablet"))
     };
     assert_eq!(
-        issue(&mut log_in(cluster, 0, &by_token).await.unwrap()).await,
+        issue(&mut cluster.try_login(0, &by_token).await.unwrap()).await,
         Err(4105)
     );
 }
@@ -212,13 +178,12 @@ async fn credentials_follow_the_configuration_and_wrong_ones_are_rate_limited() 
         cluster.kill(0);
         config.clone_into(&mut cluster.extra);
         cluster.write_configs();
-        cluster.spawn(0);
-        cluster.ready(0).await;
+        cluster.run(0).await;
         assert_eq!(refusal(&cluster, &token).await, expected, "{config}");
         if config.contains("seconds = 0") {
             let auth = messenger_auth("alice", Some("phone"));
             assert_eq!(
-                issue(&mut log_in(&cluster, 0, &auth).await.unwrap()).await,
+                issue(&mut cluster.try_login(0, &auth).await.unwrap()).await,
                 Err(4107)
             );
         }
@@ -251,7 +216,7 @@ async fn credential_works_in_every_data_center_and_concurrent_revocations_win() 
         resource: Some("updated".to_owned()),
         ..with_credential(&token, "phone")
     };
-    log_in(&sites[WEST], 0, &changed).await.unwrap();
+    sites[WEST].try_login(0, &changed).await.unwrap();
     converge().await;
     for site in [EAST, WEST] {
         assert_eq!(refusal(&sites[site], &token).await, Some(4115));
@@ -259,20 +224,21 @@ async fn credential_works_in_every_data_center_and_concurrent_revocations_win() 
 
     // The west issues a credential for the old password.
     sites.cut(EAST, WEST);
-    let mut laptop = log_in(&sites[EAST], 0, &messenger_auth("alice", Some("laptop")))
+    let mut laptop = sites[EAST]
+        .try_login(0, &messenger_auth("alice", Some("laptop")))
         .await
         .unwrap();
-    change_password(&mut laptop).await;
+    laptop.change_password("secret", "secret").await;
     let kept = with_credential(&issue(&mut laptop).await.unwrap(), "laptop");
     let (_, token) = phone(&sites[WEST]).await;
     assert_eq!(
-        log_in(&sites[WEST], 0, &kept).await.err(),
+        sites[WEST].try_login(0, &kept).await.err(),
         Some(5104),
         "unknown, so not final"
     );
     converge().await;
     for site in [EAST, WEST] {
         assert_eq!(refusal(&sites[site], &token).await, Some(4115));
-        log_in(&sites[site], 0, &kept).await.unwrap();
+        sites[site].try_login(0, &kept).await.unwrap();
     }
 }

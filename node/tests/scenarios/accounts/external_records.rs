@@ -6,10 +6,11 @@ use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
 use crate::support::operators::Operators;
+use crate::support::person::code;
 use crate::support::raw::{self, DOMAIN, Raw};
 use serde_json::json;
+use tim_wire::Command;
 use tim_wire::structs::business;
-use tim_wire::{Command, TimNodes, TimReq, WireStruct};
 
 /// Hashes of `secret`, made with argon2-cffi and Python's bcrypt.
 const HASHES: [&str; 7] = [
@@ -27,15 +28,8 @@ const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_
 
 /// Logs in, and returns the account ID or the error code.
 async fn log_in(cluster: &TestCluster, name: &str, password: &str) -> Result<String, i32> {
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
-    client
-        .send_struct(Command::Auth, &raw::auth(name, password))
-        .await;
-    let ack = client.login_answer().await;
-    match ack.error {
-        None => Ok(ack.n.unwrap()),
-        Some(error) => Err(error.code.unwrap()),
-    }
+    let (_, ack) = Raw::attempt(cluster.port(0), &raw::auth(name, password)).await;
+    code(&ack).map_or_else(|| Ok(ack.n.unwrap()), Err)
 }
 
 /// Creates the table `people` from rows of SQL literals.
@@ -61,7 +55,7 @@ async fn imported_hashes_of_every_variant_log_in() {
     for (number, hash) in HASHES.iter().enumerate() {
         let name = format!("user{number}");
         let line = json!({"name": name, "domain": DOMAIN, "passwordHash": hash});
-        let (_, result) = it.call(0, &it.admin, ("POST", "/accounts/import"), line).await;
+        let (_, result) = it.api("POST", "/accounts/import", line).await;
         assert_eq!(result["created"], 1, "{hash}: {result}");
         assert_eq!(log_in(&it.cluster, &name, "wrong").await, Err(4105), "{hash}");
         // The first login may replace the hash.
@@ -138,13 +132,8 @@ async fn unsigned_ids_select_their_own_accounts() {
         );
     }
     let mut client = cluster.login(0, "user2").await;
-    let request = TimReq {
-        rtype: Some(business::ROSTER),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &request).await;
-    let frame = client.frame(Command::Nodes).await;
-    let friends = TimNodes::decode_payload(&frame.payload, client.encoding).unwrap();
+    client.asks(business::ROSTER, "").await;
+    let friends = client.nodes().await;
     assert_eq!(friends.nodelist.unwrap(), [ids[0], ids[3], ids[2]]);
 
     cluster.kill(0);

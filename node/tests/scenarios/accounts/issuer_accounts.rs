@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::administered::Administered;
+use crate::support::administered::{Administered, JSON};
 use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::person::by_token;
 use crate::support::raw::{self, Raw};
 use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, http};
@@ -14,8 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
-use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, IdScheme, TimAck, TimAuth, TimReq, Token};
+use tim_wire::{Command, Encoding, IdScheme, TimAck, TimAuth, Token};
 
 const SECRET: &str = "a secret that the issuer shares with the nodes";
 const ISSUER: &str = "[accounts.jwt]\nissuer = \"id\"\naudience = \"chat\"\n";
@@ -37,10 +37,7 @@ fn claims(subject: impl Into<Value>) -> Value {
 }
 
 fn with_token(token: String) -> TimAuth {
-    TimAuth {
-        token: Some(Token::Text(token)),
-        ..TimAuth::default()
-    }
+    by_token(Token::Text(token))
 }
 
 fn signed(claims: &Value) -> TimAuth {
@@ -64,9 +61,7 @@ fn outcome(ack: TimAck) -> Result<String, i32> {
 }
 
 async fn session(cluster: &TestCluster, node: usize, auth: &TimAuth) -> (Raw, Result<String, i32>) {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, auth).await;
-    let ack = client.login_answer().await;
+    let (client, ack) = Raw::attempt(cluster.port(node), auth).await;
     (client, outcome(ack))
 }
 
@@ -75,7 +70,7 @@ async fn log_in(cluster: &TestCluster, auth: &TimAuth) -> Result<String, i32> {
 }
 
 async fn post(cluster: &TestCluster, command: Command, auth: &TimAuth) -> TimAck {
-    raw::post(cluster.nodes[0].client_port, command, Encoding::Json, auth).await
+    raw::post(cluster.port(0), command, Encoding::Json, auth).await
 }
 
 async fn restart(cluster: &mut TestCluster, extra: String) {
@@ -86,21 +81,12 @@ async fn restart(cluster: &mut TestCluster, extra: String) {
 
 async fn change_password(cluster: &TestCluster, name: &str, old: &str, new: &str) {
     let (mut client, _) = session(cluster, 0, &password(name, old)).await;
-    let change = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some(old.to_owned()),
-        req_str2: Some(new.to_owned()),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &change).await;
-    assert!(client.ack(Command::Business).await.ok);
+    client.change_password(old, new).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = MANY_SESSIONS.to_owned();
-    cluster.run_all().await;
+    let mut cluster = TestCluster::start_with(1, &["d0"], MANY_SESSIONS).await;
     let (carol, token) = (password("carol", "mine"), signed(&claims("carol")));
     let id = outcome(post(&cluster, Command::Register, &carol).await);
 
@@ -110,9 +96,7 @@ async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     let error = refused.error.unwrap();
     assert_eq!(error.code, Some(4107));
     assert!(error.info.unwrap().contains("accounts.jwt.allow_registration"));
-    let (_, about) = http::get(cluster.nodes[0].client_port, "/chat/about")
-        .await
-        .unwrap();
+    let (_, about) = http::get(cluster.port(0), "/chat/about").await.unwrap();
     assert!(about.contains("\"registration\":false"), "{about}");
 
     assert_eq!(
@@ -146,14 +130,9 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
     );
     change_password(cluster, "registered", "first", "mine").await;
     let created = json!({"name": "created", "password": "mine"});
-    assert_eq!(it.call(0, &it.admin, ("POST", "/accounts"), created).await.0, 201);
+    assert_eq!(it.api("POST", "/accounts", created).await.0, 201);
     let imported = json!({"name": "imported", "passwordHash": bcrypt::hash("mine", 4).unwrap()});
-    assert_eq!(
-        it.call(0, &it.admin, ("POST", "/accounts/import"), imported)
-            .await
-            .0,
-        200
-    );
+    assert_eq!(it.api("POST", "/accounts/import", imported).await.0, 200);
     for name in ["registered", "created", "imported"] {
         let (mut squatter, id) = session(cluster, 1, &password(name, "mine")).await;
         assert_eq!(id.as_deref(), Ok(name));
@@ -250,7 +229,7 @@ async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
         log_in(&cluster, &with_groups(9_000)).await.as_deref(),
         Ok("alice")
     );
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut client = Raw::connect(cluster.port(0)).await;
     client.send_struct(Command::Auth, &with_groups(16_384)).await;
     let (code, reason) = client.closed_because().await.unwrap();
     assert!(
@@ -278,14 +257,7 @@ fn in_domain(name: &str, domain: &str) -> TimAuth {
 
 /// Returns whether a call of the tim 2.0 admin API succeeds.
 async fn call_2_0(it: &Administered, path: &str, body: Value) -> bool {
-    let headers = [
-        ("username", "console"),
-        ("password", "let me in"),
-        ("Content-Type", "application/json"),
-    ];
-    let (port, body) = (it.cluster.nodes[0].admin_port, body.to_string());
-    let response = http::request_with(port, ("POST", path), &headers, body.as_bytes()).await;
-    serde_json::from_slice::<Value>(&response.unwrap().1).unwrap()["ok"] == true
+    it.post(path, JSON, &body.to_string()).await.1["ok"] == true
 }
 
 /// Returns which of the paths from a name to its account lead there.
@@ -293,7 +265,7 @@ async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Ve
     let (cluster, auth) = (&it.cluster, in_domain(name, domain));
     let lookup = format!("/accounts?name={name}&domain={domain}");
     let tokens = format!("/accounts/{id}/tokens");
-    let (_, token) = it.call(0, &it.admin, ("POST", &tokens), Value::Null).await;
+    let (_, token) = it.api("POST", &tokens, Value::Null).await;
     let named_token = TimAuth {
         pwd: None,
         token: Some(Token::Text(token["token"].as_str().unwrap().to_owned())),
@@ -304,13 +276,10 @@ async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Ve
     let paths = [
         ("login token", log_in(cluster, &named_token).await.is_ok()),
         ("JWT", log_in(cluster, &jwt(name, domain)).await.is_ok()),
-        (
-            "lookup",
-            it.call(0, &it.read, ("GET", &lookup), Value::Null).await.0 == 200,
-        ),
+        ("lookup", it.get(0, &lookup).await.0 == 200),
         (
             "import",
-            it.call(0, &it.admin, ("POST", "/accounts/import"), line).await.1["existing"] == 1,
+            it.api("POST", "/accounts/import", line).await.1["existing"] == 1,
         ),
         (
             "token by name",
@@ -372,7 +341,7 @@ async fn colliding_name_reaches_no_account_however_it_was_bound() {
                 let path = format!("/accounts/{id}/name");
                 for (name, status) in [("bob", 400), (OWNER, 204)] {
                     let body = json!({"name": name, "domain": way});
-                    assert_eq!(it.call(0, &it.admin, ("PUT", &path), body).await.0, status);
+                    assert_eq!(it.api("PUT", &path, body).await.0, status);
                 }
                 assert_eq!(intruder.closed().await, Some(1008));
             }

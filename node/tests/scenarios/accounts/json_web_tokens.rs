@@ -4,6 +4,7 @@
 
 use crate::support::TestCluster;
 use crate::support::messenger::{messenger_auth, request};
+use crate::support::person::code;
 use crate::support::raw::{Raw, auth};
 use axum::http::StatusCode;
 use axum::routing::get;
@@ -89,19 +90,12 @@ impl Issuer {
 }
 
 async fn login(cluster: &TestCluster, node: usize, token: &str, name: Option<&str>) -> (Raw, TimAck) {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     let auth = TimAuth {
         token: Some(Token::Text(token.to_owned())),
         name: name.map(str::to_owned),
         ..TimAuth::default()
     };
-    client.send_struct(Command::Auth, &auth).await;
-    let ack = client.login_answer().await;
-    (client, ack)
-}
-
-fn code(ack: &TimAck) -> Option<i32> {
-    ack.error.as_ref().and_then(|error| error.code)
+    Raw::attempt(cluster.port(node), &auth).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,12 +124,9 @@ async fn only_valid_issuer_tokens_log_in() {
         assert_eq!(code(&ack), Some(4115), "{wrong} {ack:?}");
     }
     // The account has no password. Otherwise it is an ordinary account.
-    let mut by_password = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut by_password = Raw::connect(cluster.port(0)).await;
     for password in ["", "x"] {
-        by_password
-            .send_struct(Command::Auth, &auth("tim1", password))
-            .await;
-        let refused = by_password.ack(Command::Auth).await;
+        let refused = by_password.ack_of(Command::Auth, &auth("tim1", password)).await;
         assert_eq!(code(&refused), Some(4105), "{refused:?}");
     }
     cluster.register(1, "tim2").await;
@@ -149,7 +140,7 @@ async fn only_valid_issuer_tokens_log_in() {
         extend: messenger_auth("tim1", Some("phone")).extend,
         ..TimAuth::default()
     };
-    let mut phone = Raw::connect(cluster.nodes[1].client_port).await;
+    let mut phone = Raw::connect(cluster.port(1)).await;
     phone.send_struct(Command::Auth, &named).await;
     let devices = phone.call(request(op::DEVICES)).await.devices.unwrap();
     assert!(devices[0].id == "phone" && devices[0].current, "{devices:?}");

@@ -3,20 +3,14 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::TestCluster;
+use crate::support::person::code;
 use crate::support::raw::{self, Raw, auth};
 use crate::support::receiver::Receiver;
 use serde_json::Value;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 
 async fn login(cluster: &TestCluster, password: &str) -> (Raw, TimAck) {
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
-    client.send_struct(Command::Auth, &auth("alice", password)).await;
-    let ack = client.login_answer().await;
-    (client, ack)
-}
-
-fn code(ack: &TimAck) -> Option<i32> {
-    ack.error.as_ref().and_then(|error| error.code)
+    Raw::attempt(cluster.port(0), &auth("alice", password)).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -38,7 +32,7 @@ async fn login_needs_both_callback_approval_and_the_password() {
     assert_eq!(
         code(&login(&cluster, right).await.1),
         Some(4105),
-        "a no, not an outage"
+        "a refusal, not an outage"
     );
     receiver.answers(200);
     receiver.says(b"\x01 and more");
@@ -64,13 +58,12 @@ async fn login_needs_both_callback_approval_and_the_password() {
 #[tokio::test(start_paused = true)]
 async fn token_does_not_bypass_the_callback() {
     let receiver = Receiver::start().await;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!(
+    let extra = format!(
         "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.callback]\nurl = \"http://127.0.0.1:{}/auth\"\n",
         receiver.port
     );
-    cluster.run_all().await;
-    let port = cluster.nodes[0].client_port;
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
+    let port = cluster.port(0);
     let ask = async |password: &str| {
         let alice = auth("alice", password);
         raw::post(port, Command::Token, Encoding::Json, &alice).await

@@ -4,22 +4,11 @@
 
 use crate::support::administered::{Administered, JSON};
 use crate::support::operators::Operators;
+use crate::support::person::{by_token, code};
 use crate::support::raw::{self, DOMAIN, Raw, auth};
 use crate::support::{TestCluster, http, reference};
 use serde_json::{Value, json};
-use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
-
-async fn log_in(port: u16, auth: &TimAuth) -> (Raw, TimAck) {
-    let mut client = Raw::connect(port).await;
-    client.send_struct(Command::Auth, auth).await;
-    let ack = client.login_answer().await;
-    (client, ack)
-}
-
-fn code(ack: &TimAck) -> Option<i32> {
-    ack.error.as_ref().and_then(|error| error.code)
-}
+use tim_wire::{Command, Encoding, TimAuth, Token};
 
 /// Requests a token through the tim 2.0 admin API, and returns the response.
 async fn token_for(it: &Administered, name: &str, password: &str) -> Value {
@@ -28,58 +17,50 @@ async fn token_for(it: &Administered, name: &str, password: &str) -> Value {
 }
 
 fn by_number(given: &Value) -> TimAuth {
-    TimAuth {
-        token: Some(Token::Number(given["t"].as_i64().unwrap())),
-        ..TimAuth::default()
-    }
+    by_token(Token::Number(given["t"].as_i64().unwrap()))
 }
 
 #[tokio::test(start_paused = true)]
 async fn imported_users_get_tokens_and_change_passwords() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let people = ["bob", "carol"].map(|name| (name, reference::account(name, "old one")));
     let lines = people
         .iter()
         .map(|(_, (id, hash))| json!({"account": id, "passwordHash": hash}).to_string());
     let lines: Vec<String> = lines.collect();
     let import = ("POST", "/accounts/import");
-    let (status, told) = it.send(0, &it.admin, import, lines.join("\n").as_bytes()).await;
+    let (status, told) = it
+        .cluster
+        .admin_send(0, &it.admin, import, lines.join("\n").as_bytes())
+        .await;
     assert_eq!((status, &told["created"]), (200, &json!(2)), "{told}");
     let [(_, (bob, _)), (_, (carol, _))] = &people;
 
     assert_eq!(token_for(&it, "bob", "wrong").await["error"]["code"], 4102);
     let given = token_for(&it, "bob", "old one").await;
     assert_eq!(given["n"], json!(bob), "{given}");
-    let (_client, ack) = log_in(port, &by_number(&given)).await;
+    let (_client, ack) = Raw::attempt(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_ref(), Some(bob), "{ack:?}");
 
     // Carol's imported hash has not been verified yet.
     let asked = json!({"name": carol, "domain": DOMAIN}).to_string();
     let (_, given) = it.post("/timToken", JSON, &asked).await;
-    let (mut client, ack) = log_in(port, &by_number(&given)).await;
+    let (mut client, ack) = Raw::attempt(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_ref(), Some(carol), "{ack:?}");
-    let change = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some("old one".to_owned()),
-        req_str2: Some("new one".to_owned()),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &change).await;
-    let changed = client.ack(Command::Business).await;
-    assert!(changed.ok, "{changed:?}");
+    client.change_password("old one", "new one").await;
     assert!(token_for(&it, "carol", "new one").await["ok"].as_bool().unwrap());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_backend_without_a_password_names_the_account_or_its_login() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let alice = it.register("alice").await;
     for asked in [json!({"name": alice}), json!({"name": "alice", "domain": DOMAIN})] {
         let (_, given) = it.post("/timToken", JSON, &asked.to_string()).await;
         assert_eq!(given["n"], json!(alice), "{asked}: {given}");
-        let (client, ack) = log_in(port, &by_number(&given)).await;
+        let (client, ack) = Raw::attempt(port, &by_number(&given)).await;
         assert_eq!(ack.n.as_ref(), Some(&alice), "{asked}: {ack:?}");
         client.close().await;
     }
@@ -118,12 +99,12 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     let login = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"";
     let users = operators.configuration(&cluster, login);
     let it = Administered::start_on(cluster, &format!("tim_2_0_api = true\n{users}")).await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
 
     assert_eq!(token_for(&it, "anna", "wrong").await["error"]["code"], 4102);
     let given = token_for(&it, "anna", "right").await;
     assert_eq!(given["n"], "person-7", "{given}");
-    let (first, ack) = log_in(port, &by_number(&given)).await;
+    let (first, ack) = Raw::attempt(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_deref(), Some("person-7"), "{ack:?}");
     first.close().await;
 
@@ -134,12 +115,12 @@ async fn users_of_a_database_get_tokens_by_their_names() {
         token: given.n.map(Token::Text),
         ..TimAuth::default()
     };
-    let (_client, ack) = log_in(port, &named).await;
+    let (_client, ack) = Raw::attempt(port, &named).await;
     assert_eq!(ack.n.as_deref(), Some("person-7"), "{ack:?}");
 
     // A backend that names the account ID needs no password, even before the account's first login.
     let (_, given) = it.post("/timToken", JSON, r#"{"name":"person-8"}"#).await;
-    let (_client, ack) = log_in(port, &by_number(&given)).await;
+    let (_client, ack) = Raw::attempt(port, &by_number(&given)).await;
     assert_eq!(ack.n.as_deref(), Some("person-8"), "{ack:?}");
 }
 
@@ -147,7 +128,7 @@ async fn users_of_a_database_get_tokens_by_their_names() {
 async fn token_session_has_the_domain_and_extend_of_the_token_request() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let alice = it.register("alice").await;
-    let [near, far] = [0, 1].map(|node: usize| it.cluster.nodes[node].client_port);
+    let [near, far] = [0, 1].map(|node: usize| it.cluster.port(node));
     let asked = TimAuth {
         extend: Some([("team".to_owned(), "blue".to_owned())].into()),
         ..auth("alice", "secret")
@@ -159,7 +140,7 @@ async fn token_session_has_the_domain_and_extend_of_the_token_request() {
         termtyp: Some(2),
         ..TimAuth::default()
     };
-    let (_client, ack) = log_in(far, &by_token).await;
+    let (_client, ack) = Raw::attempt(far, &by_token).await;
     assert!(ack.ok, "{ack:?}");
     let device = json!({
         "node": alice, "domain": DOMAIN, "resource": "browser", "termtyp": 2, "extend": {"team": "blue"},
@@ -169,10 +150,8 @@ async fn token_session_has_the_domain_and_extend_of_the_token_request() {
 
 #[tokio::test(start_paused = true)]
 async fn login_with_a_wrong_name_does_not_consume_the_token() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\ntoken_lifetime_seconds = 600\n".to_owned();
-    cluster.run_all().await;
-    let port = cluster.nodes[0].client_port;
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\ntoken_lifetime_seconds = 600\n").await;
+    let port = cluster.port(0);
     let alice = cluster.register(0, "alice").await;
     let given = raw::post(port, Command::Token, Encoding::Thrift, &auth("alice", "secret")).await;
     let named = |name: &str| TimAuth {
@@ -181,27 +160,27 @@ async fn login_with_a_wrong_name_does_not_consume_the_token() {
         token: given.n.clone().map(Token::Text),
         ..auth(name, "")
     };
-    let (_, ack) = log_in(port, &named("bob")).await;
+    let (_, ack) = Raw::attempt(port, &named("bob")).await;
     assert_eq!(code(&ack), Some(4115), "{ack:?}");
-    let (_client, ack) = log_in(port, &named("alice")).await;
+    let (_client, ack) = Raw::attempt(port, &named("alice")).await;
     assert_eq!(ack.n, Some(alice), "{:?}", ack.error);
 }
 
 #[tokio::test(start_paused = true)]
 async fn used_token_does_not_block_a_password_login() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let alice = cluster.register(0, "alice").await;
     let given = raw::post(port, Command::Token, Encoding::Json, &auth("alice", "secret")).await;
     let kept = |password: &str| TimAuth {
         token: given.t.map(Token::Number),
         ..auth("alice", password)
     };
-    let (first, ack) = log_in(port, &kept("wrong")).await;
+    let (first, ack) = Raw::attempt(port, &kept("wrong")).await;
     assert_eq!(ack.n.as_ref(), Some(&alice), "the token is good once: {ack:?}");
     first.close().await;
-    let (_, ack) = log_in(port, &kept("wrong")).await;
+    let (_, ack) = Raw::attempt(port, &kept("wrong")).await;
     assert_eq!(code(&ack), Some(4115), "{ack:?}");
-    let (_client, ack) = log_in(port, &kept("secret")).await;
+    let (_client, ack) = Raw::attempt(port, &kept("secret")).await;
     assert_eq!(ack.n, Some(alice), "{:?}", ack.error);
 }

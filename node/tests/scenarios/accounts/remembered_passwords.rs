@@ -3,17 +3,16 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::administered::Administered;
 use crate::support::older_node::OlderNode;
 use crate::support::raw::{self, Raw, auth};
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, eventually};
 use serde_json::json;
 use std::time::Duration;
 use tim_core::id::{AccountId, Generation, NodeName};
 use tim_core::placement::shard_owners_of;
 use tim_core::view::{NodeInfo, View};
-use tim_wire::{Command, Encoding, TimAck};
+use tim_wire::{Command, Encoding};
 use tokio::time::Instant;
 
 /// Enough accounts that each pair of nodes owns some.
@@ -27,9 +26,7 @@ const REMEMBER: &str = "/tim.peer.v1.Passwords/Remember";
 
 /// Returns a node's password metric for one value of the label `tim_password_source`.
 async fn metric(cluster: &TestCluster, node: usize, name: &str, source: &str) -> u64 {
-    let (_, metrics) = http::get(cluster.nodes[node].admin_port, "/metrics")
-        .await
-        .unwrap();
+    let metrics = cluster.metrics(node).await;
     read(&metrics, name, source)
 }
 
@@ -59,25 +56,13 @@ async fn kept(cluster: &TestCluster, nodes: &[usize]) -> u64 {
 
 /// Waits until these nodes cache `count` tags as owners.
 async fn kept_by_owners(cluster: &TestCluster, nodes: &[usize], count: u64) {
-    let wait = async {
-        while kept(cluster, nodes).await != count {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let in_time = tokio::time::timeout(support::PATIENCE, wait).await;
-    assert!(in_time.is_ok(), "the owners do not keep {count}");
-}
-
-async fn try_login(cluster: &TestCluster, node: usize, name: &str, password: &str) -> (Raw, TimAck) {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, &auth(name, password)).await;
-    let ack = client.login_answer().await;
-    (client, ack)
+    let what = format!("the owners cache {count} tags");
+    eventually(&what, async || kept(cluster, nodes).await == count).await;
 }
 
 /// Logs in, and returns the error code if that fails.
 async fn refusal(cluster: &TestCluster, node: usize, name: &str, password: &str) -> Option<i32> {
-    let (_, ack) = try_login(cluster, node, name, password).await;
+    let (_, ack) = Raw::attempt(cluster.port(node), &auth(name, password)).await;
     assert_eq!(ack.ok, ack.error.is_none(), "{ack:?}");
     ack.error.and_then(|error| error.code)
 }
@@ -136,7 +121,7 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
     assert_eq!(
         checked(&cluster, 0, "node").await,
         ACCOUNTS as u64,
-        "who registers is remembered"
+        "a registration caches the password"
     );
     kept_by_owners(&cluster, &[0, 1, 2], 2 * ACCOUNTS as u64).await;
     cluster.kill(0);
@@ -146,7 +131,7 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
         let is_owner = |node: &usize| owners.contains(node);
         let Some(asking) = [1, 2].into_iter().find(|node| !is_owner(node)) else {
             let (known, _) = known_by_owners(&cluster, 1, name).await;
-            assert!(known, "an owner has nobody to wait for");
+            assert!(known, "an owner has the tag locally");
             continue;
         };
         let (known, took) = known_by_owners(&cluster, asking, name).await;
@@ -157,7 +142,7 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
         assert_eq!(refusal(&cluster, asking, name, "secret").await, None);
         assert_eq!(checked(&cluster, asking, "node").await, known_here + 1);
     }
-    assert!(late < asked / 2, "{late} of {asked} answers came too late");
+    assert!(late < asked / 2, "{late} of {asked} responses came too late");
 }
 
 #[tokio::test(start_paused = true)]
@@ -196,7 +181,7 @@ async fn tag_of_an_open_session_does_not_expire() {
     kept_by_owners(&cluster, &[0, 1, 2], 2).await;
     for owner in [1, 2] {
         let (known, _) = known_by_owners(&cluster, owner, &anna).await;
-        assert!(known, "what is kept is hers");
+        assert!(known, "the remaining tag is Anna's");
     }
 }
 
@@ -210,7 +195,11 @@ async fn old_or_wrong_password_is_refused_on_every_node() {
         assert_eq!(refusal(cluster, node, "anna", "wrong").await, Some(4105));
         assert_eq!(checked(cluster, node, "hash").await, 1, "a wrong one is hashed");
         assert_eq!(refusal(cluster, node, "nobody", "secret").await, Some(4105));
-        assert_eq!(checked(cluster, node, "hash").await, 2, "so is nobody's");
+        assert_eq!(
+            checked(cluster, node, "hash").await,
+            2,
+            "an unknown account costs a hash too"
+        );
     }
     let path = format!("/accounts/{anna}/password");
     let (code, _) = it
@@ -222,22 +211,17 @@ async fn old_or_wrong_password_is_refused_on_every_node() {
         assert_eq!(
             checked(cluster, node, "hash").await,
             3,
-            "what was remembered is dead"
+            "the cached password is invalid"
         );
     }
     assert_eq!(refusal(cluster, 2, "anna", "another").await, None);
-    assert_eq!(
-        checked(cluster, 2, "hash").await,
-        4,
-        "nobody has verified it before"
-    );
+    assert_eq!(checked(cluster, 2, "hash").await, 4, "the new password is hashed");
 }
 
 #[tokio::test(start_paused = true)]
 async fn rate_limited_address_causes_no_query_to_owners() {
-    let mut cluster = TestCluster::prepare(3, &["d0"]);
-    cluster.extra = "[limits]\nfailed_logins_per_address_per_minute = 1\n".to_owned();
-    cluster.run_all().await;
+    let cluster =
+        TestCluster::start_with(3, &["d0"], "[limits]\nfailed_logins_per_address_per_minute = 1\n").await;
     cluster.register(0, "anna").await;
     kept_by_owners(&cluster, &[0, 1, 2], 2).await;
     for node in [1, 2] {
@@ -248,7 +232,7 @@ async fn rate_limited_address_causes_no_query_to_owners() {
     // The node that verified the password still accepts it.
     assert_eq!(refusal(&cluster, 0, "anna", "secret").await, None);
     let ask = async |password: &str| {
-        let port = cluster.nodes[0].client_port;
+        let port = cluster.port(0);
         let ack = raw::post(port, Command::Token, Encoding::Thrift, &auth("anna", password)).await;
         ack.error.and_then(|error| error.code)
     };
@@ -261,14 +245,13 @@ async fn rate_limited_address_causes_no_query_to_owners() {
         }
     };
     let in_time = tokio::time::timeout(Duration::from_secs(20), refused).await;
-    assert!(in_time.is_ok(), "whoever guesses has no end of tries");
+    assert!(in_time.is_ok(), "guessing is not limited");
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_older_node_costs_a_hash_and_nothing_else() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     let mut accounts = Vec::new();
     for name in names() {
         let account = cluster.register(0, &name).await;
@@ -299,5 +282,9 @@ async fn an_older_node_costs_a_hash_and_nothing_else() {
     }
     assert_eq!(checked(&cluster, 0, "node").await, accounts.len() as u64);
     let asked = asked + accounts.len() - 1;
-    assert_eq!(older.heard(IS_REMEMBERED), asked, "it is asked no more");
+    assert_eq!(
+        older.heard(IS_REMEMBERED),
+        asked,
+        "cached passwords cause no query"
+    );
 }

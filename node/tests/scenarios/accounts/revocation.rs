@@ -10,8 +10,6 @@ use crate::support::thrift_client::{ThriftClient, texts};
 use serde_json::json;
 use tim_core::id::AccountId;
 use tim_store::Account;
-use tim_wire::structs::business;
-use tim_wire::{Command, TimReq};
 
 /// Opens one session of alice on each node.
 async fn sessions(cluster: &TestCluster, password: &str) -> Vec<Raw> {
@@ -26,20 +24,8 @@ async fn sessions(cluster: &TestCluster, password: &str) -> Vec<Raw> {
 
 async fn assert_logged_out(sessions: Vec<Raw>) {
     for mut session in sessions {
-        assert!(session.ack(Command::Logout).await.ok);
-        assert_eq!(session.closed().await, Some(1008));
+        session.logged_out().await;
     }
-}
-
-async fn change_password(session: &mut Raw, old: &str, new: &str) {
-    let request = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some(old.to_owned()),
-        req_str2: Some(new.to_owned()),
-        ..TimReq::default()
-    };
-    session.send_struct(Command::Business, &request).await;
-    assert!(session.ack(Command::Business).await.ok);
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,7 +38,7 @@ async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
 
     let mut changer = it.cluster.login(1, "alice").await;
     let others = sessions(&it.cluster, "secret").await;
-    change_password(&mut changer, "secret", "by client").await;
+    changer.change_password("secret", "by client").await;
     assert_logged_out(others).await;
     changer.ping().await;
 
@@ -94,7 +80,7 @@ async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
     let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();
     cluster.register(0, "bob").await;
     let mut changer = cluster.login(0, "bob").await;
-    change_password(&mut changer, "secret", "changed").await;
+    changer.change_password("secret", "changed").await;
 
     let open = sessions(&cluster, "secret").await;
     // Writes the revocation as a node would that cannot reach this one.

@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
+use crate::support::person::{by_token, of_class};
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
-use crate::support::{TestCluster, operator};
+use crate::support::{self, TestCluster, operator};
 use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_proto::control::v1::{
@@ -42,33 +42,16 @@ on_one_node_and_on_three!(
 );
 
 async fn cluster(nodes: usize, sessions: &str) -> TestCluster {
-    let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
-    cluster.extra = format!("[sessions]\n{sessions}\n");
-    cluster.run_all().await;
-    cluster
+    let extra = format!("[sessions]\n{sessions}\n");
+    TestCluster::start_with(nodes, &["d0", "d1"], &extra).await
 }
 
 /// Logs in with JSON, and returns the connection and the ack.
 async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> (Raw, TimAck) {
-    let mut client = Raw::connect(cluster.nodes[node % cluster.nodes.len()].client_port).await;
+    let mut client = Raw::connect(cluster.port(node % cluster.nodes.len())).await;
     client.encoding = Encoding::Json;
-    client.send_struct(Command::Auth, auth).await;
-    let ack = client.ack(Command::Auth).await;
+    let ack = client.ack_of(Command::Auth, auth).await;
     (client, ack)
-}
-
-fn device(name: &str, class: i8) -> TimAuth {
-    TimAuth {
-        termtyp: Some(class),
-        ..raw::auth(name, "secret")
-    }
-}
-
-/// Waits for a forced logout and the end of the connection.
-async fn is_out(client: &mut Raw) {
-    let told = client.ack(Command::Logout).await;
-    assert_eq!((told.ok, told.error), (true, None));
-    assert_eq!(client.closed().await, Some(1008));
 }
 
 fn refusal(ack: &TimAck) -> (i32, String) {
@@ -80,18 +63,18 @@ async fn oldest_session_is_evicted_and_notified(nodes: usize) {
     // Upstream tim's default interval would make this test wait.
     let cluster = cluster(nodes, "login_interval_seconds = 0").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (mut first, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    let (mut first, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok);
-    let (mut second, ack) = log_in(&cluster, 1, &device("bob", 1)).await;
+    let (mut second, ack) = log_in(&cluster, 1, &of_class("bob", 1)).await;
     assert!(ack.ok);
-    is_out(&mut first).await;
-    let (mut third, ack) = log_in(&cluster, 2, &device("bob", 1)).await;
+    first.logged_out().await;
+    let (mut third, ack) = log_in(&cluster, 2, &of_class("bob", 1)).await;
     assert!(ack.ok);
-    is_out(&mut second).await;
+    second.logged_out().await;
     third.offline().await;
     let mut alice = cluster.login(0, "alice").await;
     alice.say(&bob, "still there?").await;
-    assert_eq!(third.message().await.data_string.as_deref(), Some("still there?"));
+    assert_eq!(third.text().await, "still there?");
     third.ping().await;
 }
 
@@ -100,9 +83,9 @@ async fn login_within_the_interval_is_refused(nodes: usize) {
     let admin = Administered::start_steady(nodes, sessions).await;
     let (cluster, name) = (&admin.cluster, "bob");
     let account = cluster.register(0, name).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let token = raw::post(port, Command::Token, Encoding::Json, &raw::auth(name, "secret")).await;
-    let (mut first, ack) = log_in(cluster, 0, &device(name, 1)).await;
+    let (mut first, ack) = log_in(cluster, 0, &of_class(name, 1)).await;
     assert!(ack.ok);
     // A session reaches the presence registry after its login is acknowledged.
     admin.await_online(1, &account).await;
@@ -135,7 +118,7 @@ async fn login_within_the_interval_is_refused(nodes: usize) {
     second.send_struct(Command::Auth, &auth).await;
     let ack = raw::while_there(&mut [&mut first], second.ack(Command::Auth)).await;
     assert!(ack.ok, "{ack:?}");
-    is_out(&mut first).await;
+    first.logged_out().await;
 }
 
 async fn each_device_class_has_its_own_limit(nodes: usize) {
@@ -145,20 +128,20 @@ async fn each_device_class_has_its_own_limit(nodes: usize) {
     )
     .await;
     cluster.register(0, "bob").await;
-    let (mut phone, _) = log_in(&cluster, 0, &device("bob", 1)).await;
-    let (mut browser, _) = log_in(&cluster, 1, &device("bob", 2)).await;
-    let (mut tablet, _) = log_in(&cluster, 2, &device("bob", 3)).await;
+    let (mut phone, _) = log_in(&cluster, 0, &of_class("bob", 1)).await;
+    let (mut browser, _) = log_in(&cluster, 1, &of_class("bob", 2)).await;
+    let (mut tablet, _) = log_in(&cluster, 2, &of_class("bob", 3)).await;
     for client in [&mut phone, &mut browser, &mut tablet] {
         client.ping().await;
     }
     // The other browser is evicted, although the phone is older.
-    let (mut other_browser, ack) = log_in(&cluster, 0, &device("bob", 2)).await;
+    let (mut other_browser, ack) = log_in(&cluster, 0, &of_class("bob", 2)).await;
     assert!(ack.ok);
-    is_out(&mut browser).await;
+    browser.logged_out().await;
     // A fourth class exceeds the account's limit, so its oldest session is evicted.
-    let (mut watch, ack) = log_in(&cluster, 1, &device("bob", 4)).await;
+    let (mut watch, ack) = log_in(&cluster, 1, &of_class("bob", 4)).await;
     assert!(ack.ok);
-    is_out(&mut phone).await;
+    phone.logged_out().await;
     for client in [&mut other_browser, &mut tablet, &mut watch] {
         client.ping().await;
     }
@@ -168,7 +151,7 @@ async fn login_right_after_a_close_is_accepted(nodes: usize) {
     let cluster = cluster(nodes, "login_interval_seconds = 600").await;
     cluster.register(0, "bob").await;
     for number in 0..6 {
-        let (client, ack) = log_in(&cluster, number, &device("bob", 1)).await;
+        let (client, ack) = log_in(&cluster, number, &of_class("bob", 1)).await;
         assert!(ack.ok, "{number}: {ack:?}");
         client.close().await;
     }
@@ -182,7 +165,7 @@ async fn login_replaces_a_dead_connection(nodes: usize) {
     .await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     // The old connection stays open, but never reads or responds, and the node's send buffer for it is full.
-    let mut lost = Raw::connect_with_small_window(cluster.nodes[1 % nodes].client_port).await;
+    let mut lost = Raw::connect_with_small_window(cluster.port(1 % nodes)).await;
     lost.login("bob", "secret").await;
     let mut alice = cluster.login(0, "alice").await;
     alice
@@ -190,7 +173,7 @@ async fn login_replaces_a_dead_connection(nodes: usize) {
         .await;
     // While data is still flowing, the node treats the connection as slow, not dead.
     lost.await_stall().await;
-    let (mut client, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    let (mut client, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
     client.ping().await;
 }
@@ -202,7 +185,7 @@ async fn concurrent_logins_end_within_the_limit(nodes: usize) {
     )
     .await;
     cluster.register(0, "bob").await;
-    let devices: Vec<TimAuth> = (0..8).map(|_| device("bob", 1)).collect();
+    let devices: Vec<TimAuth> = (0..8).map(|_| of_class("bob", 1)).collect();
     let logins = devices
         .iter()
         .enumerate()
@@ -252,10 +235,10 @@ async fn session_on_a_crashed_node_blocks_no_login() {
     let mut cluster = cluster(3, "login_interval_seconds = 600").await;
     cluster.register(0, "bob").await;
     for victim in [2, 1] {
-        let (_lost, ack) = log_in(&cluster, victim, &device("bob", 1)).await;
+        let (_lost, ack) = log_in(&cluster, victim, &of_class("bob", 1)).await;
         assert!(ack.ok);
         cluster.kill(victim);
-        let (client, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+        let (client, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
         assert!(ack.ok, "{ack:?}");
         client.close().await;
     }
@@ -265,17 +248,17 @@ async fn session_on_a_crashed_node_causes_no_eviction() {
     let limits = "per_account_max = 2\nper_device_class_max = 2\nlogin_interval_seconds = 600";
     let mut cluster = cluster(3, limits).await;
     cluster.register(0, "bob").await;
-    let (mut first, _) = log_in(&cluster, 0, &device("bob", 1)).await;
-    let (_lost, ack) = log_in(&cluster, 2, &device("bob", 1)).await;
+    let (mut first, _) = log_in(&cluster, 0, &of_class("bob", 1)).await;
+    let (_lost, ack) = log_in(&cluster, 2, &of_class("bob", 1)).await;
     assert!(ack.ok);
     cluster.kill(2);
-    let (mut second, ack) = log_in(&cluster, 1, &device("bob", 1)).await;
+    let (mut second, ack) = log_in(&cluster, 1, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
     cluster.see_each_other(2).await;
     assert!(first.silent(Command::Ack, Duration::from_secs(2)).await);
     first.ping().await;
     second.ping().await;
-    let auth = device("bob", 1);
+    let auth = of_class("bob", 1);
     let login = log_in(&cluster, 0, &auth);
     let (_, ack) = raw::while_there(&mut [&mut first, &mut second], login).await;
     assert_eq!(refusal(&ack).0, 4111, "there are two again");
@@ -284,10 +267,8 @@ async fn session_on_a_crashed_node_causes_no_eviction() {
 #[tokio::test(start_paused = true)]
 async fn ids_derive_from_the_seed_or_equal_the_names() {
     let with = async |accounts: &str| {
-        let mut cluster = TestCluster::prepare(1, &["d0"]);
-        cluster.extra = format!("[accounts]\n{accounts}\n");
-        cluster.run_all().await;
-        cluster
+        let extra = format!("[accounts]\n{accounts}\n");
+        TestCluster::start_with(1, &["d0"], &extra).await
     };
     for seed in ["seed = 9589443", "mask_seed = \"j\""] {
         let cluster = with(seed).await;
@@ -304,13 +285,7 @@ async fn ids_derive_from_the_seed_or_equal_the_names() {
     let message = other.message().await;
     assert_eq!(message.from_node(), Some(alice.as_str()));
     let auth = raw::auth("a|b", "secret");
-    let ack = raw::post(
-        cluster.nodes[0].client_port,
-        Command::Register,
-        Encoding::Json,
-        &auth,
-    )
-    .await;
+    let ack = raw::post(cluster.port(0), Command::Register, Encoding::Json, &auth).await;
     assert_eq!(refusal(&ack).0, 4104);
 }
 
@@ -325,7 +300,7 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
     let carol = cluster.register(0, "carol").await;
     let mut devices = Vec::new();
     for node in 0..3 {
-        devices.push(log_in(&cluster, node, &device("bob", 1)).await.0);
+        devices.push(log_in(&cluster, node, &of_class("bob", 1)).await.0);
     }
     let mut other = cluster.login(0, "carol").await;
     let mut control = operator::connect(&cluster, nodes - 1).await;
@@ -341,11 +316,11 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
         .into_inner();
     assert!(reply.done && reply.untold_nodes.is_empty(), "{reply:?}");
     for client in &mut devices {
-        is_out(client).await;
+        client.logged_out().await;
     }
     other.ping().await;
     for node in 0..nodes {
-        let (_, ack) = log_in(&cluster, node, &device("bob", 1)).await;
+        let (_, ack) = log_in(&cluster, node, &of_class("bob", 1)).await;
         let (code, info) = refusal(&ack);
         assert_eq!(code, 4105);
         let seconds = (until_ms / 1_000).to_string();
@@ -358,15 +333,15 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
         .block_account(block(&carol, unix_ms() + 10_000))
         .await
         .unwrap();
-    is_out(&mut other).await;
+    other.logged_out().await;
     control
         .unblock_account(UnblockAccountRequest { account: bob.clone() })
         .await
         .unwrap();
-    let (_, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    let (_, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
     let deadline = Instant::now() + support::PATIENCE;
-    while !log_in(&cluster, 1, &device("carol", 1)).await.1.ok {
+    while !log_in(&cluster, 1, &of_class("carol", 1)).await.1.ok {
         assert!(Instant::now() < deadline, "a block ends by itself");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -380,7 +355,7 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
 async fn node_that_missed_a_block_ends_the_session_later() {
     let cluster = cluster(3, "").await;
     let bob = cluster.register(0, "bob").await;
-    let (mut client, ack) = log_in(&cluster, 2, &device("bob", 1)).await;
+    let (mut client, ack) = log_in(&cluster, 2, &of_class("bob", 1)).await;
     assert!(ack.ok);
     let mut control = operator::connect(&cluster, 0).await;
     let block = BlockAccountRequest {
@@ -404,7 +379,7 @@ async fn node_that_missed_a_block_ends_the_session_later() {
         (true, vec!["chat-2".to_owned()])
     );
     cluster.resume(2);
-    is_out(&mut client).await;
+    client.logged_out().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -417,14 +392,14 @@ async fn node_that_missed_an_unblock_accepts_the_login() {
         until_ms: unix_ms() + 3_600_000,
     };
     assert!(control.block_account(block).await.unwrap().into_inner().done);
-    let (_, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    let (_, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert_eq!(refusal(&ack).0, 4105);
     // Lifts the block as a node would that cannot reach this one.
     let account = AccountId::new(&bob).unwrap();
     let (database, epoch) = Databases::of(&cluster).await.at(account.as_bytes());
     let lifted = Block { account, until_ms: 0 };
     database.block_account(epoch, &lifted, unix_ms()).await.unwrap();
-    let (_, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    let (_, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
 }
 
@@ -440,17 +415,14 @@ fn list(reply: Result<tonic::Response<ListBlockedAccountsReply>, tonic::Status>)
 async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     let cluster = cluster(nodes, "login_interval_seconds = 0\ntoken_lifetime_seconds = 10").await;
     let bob = cluster.register(0, "bob").await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let ask = async || {
         let ack = raw::post(port, Command::Token, Encoding::Json, &raw::auth("bob", "secret")).await;
         (ack.t.unwrap(), ack.n.unwrap())
     };
     let (number, text) = ask().await;
     assert!((1..1_i64 << 53).contains(&number), "browsers can hold it");
-    let by = |token: Token| TimAuth {
-        token: Some(token),
-        ..TimAuth::default()
-    };
+    let by = |token: Token| by_token(token);
     // All forms of one token are presented on all nodes at once. Exactly one login succeeds.
     let forms = [
         by(Token::Number(number)),

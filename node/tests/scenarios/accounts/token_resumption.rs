@@ -4,6 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
+use crate::support::person::by_token;
 use crate::support::raw::{self, Raw, while_there};
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
@@ -18,7 +19,7 @@ async fn start(nodes: usize, sessions: &str) -> Administered {
 
 /// Returns a login as timgo and atim send it: the token as text, with name and domain.
 async fn token_login(cluster: &TestCluster, name: &str) -> TimAuth {
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let issued = raw::post(port, Command::Token, Encoding::Thrift, &raw::auth(name, "secret")).await;
     TimAuth {
         pwd: None,
@@ -27,22 +28,12 @@ async fn token_login(cluster: &TestCluster, name: &str) -> TimAuth {
     }
 }
 
-/// Returns the session, or the error code.
-async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<Raw, i32> {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, auth).await;
-    match client.login_answer().await.error {
-        None => Ok(client),
-        Some(error) => Err(error.code.unwrap()),
-    }
-}
-
 /// Drops a connection without a close frame and waits until its node has noticed.
 async fn lose_connection(it: &Administered, account: &str, client: Raw) {
     drop(client);
     let noticed = async {
         loop {
-            let (code, online) = it.call(0, &it.read, ("GET", "/sessions"), Value::Null).await;
+            let (code, online) = it.get(0, "/sessions").await;
             if code == 200 && !online.to_string().contains(account) {
                 return;
             }
@@ -59,13 +50,10 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     let with_name = token_login(&it.cluster, "alice").await;
     // As timjs sends it: a number, without name or domain.
     let issued = token_login(&it.cluster, "bob").await.token.unwrap();
-    let bare = TimAuth {
-        token: Some(Token::Number(issued.login_token().unwrap().number())),
-        ..TimAuth::default()
-    };
+    let bare = by_token(Token::Number(issued.login_token().unwrap().number()));
     let _on_killed_node = (
-        log_in(&it.cluster, 0, &with_name).await.unwrap(),
-        log_in(&it.cluster, 0, &bare).await.unwrap(),
+        it.cluster.try_login(0, &with_name).await.unwrap(),
+        it.cluster.try_login(0, &bare).await.unwrap(),
     );
     it.cluster.kill(0);
     let cluster = &it.cluster;
@@ -82,19 +70,19 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
         },
     ];
     for other in &other_devices {
-        assert_eq!(log_in(cluster, 1, other).await.err(), Some(4115));
+        assert_eq!(cluster.try_login(1, other).await.err(), Some(4115));
     }
-    let mut of_alice = log_in(cluster, 1, &with_name).await.unwrap();
-    let mut of_bob = log_in(cluster, 2, &bare).await.unwrap();
+    let mut of_alice = cluster.try_login(1, &with_name).await.unwrap();
+    let mut of_bob = cluster.try_login(2, &bare).await.unwrap();
     of_alice.add_friend(&bob).await;
     assert_eq!(of_bob.notice(4).await.from_tid.unwrap().node, alice);
 
-    let replay = while_there(&mut [&mut of_alice], log_in(cluster, 2, &with_name)).await;
+    let replay = while_there(&mut [&mut of_alice], cluster.try_login(2, &with_name)).await;
     assert_eq!(replay.err(), Some(4115), "the session is open");
     of_alice.ping().await;
     of_alice.close_with(1000).await;
     assert_eq!(
-        log_in(cluster, 2, &with_name).await.err(),
+        cluster.try_login(2, &with_name).await.err(),
         Some(4115),
         "logged out"
     );
@@ -114,23 +102,23 @@ async fn administrators_revoke_used_and_unused_tokens() {
         let (used, unused) = (token_login(cluster, name).await, token_login(cluster, name).await);
         // The second round resumes the first.
         for _ in 0..2 {
-            lose_connection(&it, &account, log_in(cluster, 0, &used).await.unwrap()).await;
+            lose_connection(&it, &account, cluster.try_login(0, &used).await.unwrap()).await;
         }
         let path = format!("/accounts/{account}{path}");
-        let (code, response) = it.call(0, &it.admin, (method, &path), body).await;
+        let (code, response) = it.api(method, &path, body).await;
         assert!(code < 300, "{name}: {response}");
         if name == "banned" {
             for auth in [&used, &unused, &raw::auth(name, "secret")] {
-                assert_eq!(log_in(cluster, 0, auth).await.err(), Some(4105));
+                assert_eq!(cluster.try_login(0, auth).await.err(), Some(4105));
             }
-            assert!(it.call(0, &it.admin, ("DELETE", &path), Value::Null).await.0 < 300);
+            assert!(it.api("DELETE", &path, Value::Null).await.0 < 300);
         }
         for auth in [&used, &unused] {
-            assert_eq!(log_in(cluster, 0, auth).await.err(), Some(4115), "{name}");
+            assert_eq!(cluster.try_login(0, auth).await.err(), Some(4115), "{name}");
         }
         if name != "deleted" {
             let fresh = token_login(cluster, name).await;
-            log_in(cluster, 0, &fresh).await.unwrap();
+            cluster.try_login(0, &fresh).await.unwrap();
         }
     }
 }
@@ -140,10 +128,10 @@ async fn evicted_session_does_not_resume() {
     let it = start(1, "login_interval_seconds = 0").await;
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
-    let mut evicted = log_in(&it.cluster, 0, &auth).await.unwrap();
+    let mut evicted = it.cluster.try_login(0, &auth).await.unwrap();
     let _newer = it.cluster.login(0, "alice").await;
     evicted.ack(Command::Logout).await;
-    assert_eq!(log_in(&it.cluster, 0, &auth).await.err(), Some(4115));
+    assert_eq!(it.cluster.try_login(0, &auth).await.err(), Some(4115));
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,9 +140,9 @@ async fn each_time_limit_ends_resumption() {
         let it = start(1, limit).await;
         let alice = it.register("alice").await;
         let auth = token_login(&it.cluster, "alice").await;
-        lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
+        lose_connection(&it, &alice, it.cluster.try_login(0, &auth).await.unwrap()).await;
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-        assert_eq!(log_in(&it.cluster, 0, &auth).await.err(), Some(4115), "{limit}");
+        assert_eq!(it.cluster.try_login(0, &auth).await.err(), Some(4115), "{limit}");
     };
     tokio::join!(
         refuses("token_resume_seconds = 0", 0),
@@ -168,16 +156,13 @@ async fn guessing_stops_resumption_but_no_other_login() {
     let it = start(1, "[limits]\nfailed_logins_per_address_per_minute = 1").await;
     let alice = it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
-    lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
-    let guess = TimAuth {
-        token: Some(Token::Number(LoginToken::from_random(1).number())),
-        ..TimAuth::default()
-    };
+    lose_connection(&it, &alice, it.cluster.try_login(0, &auth).await.unwrap()).await;
+    let guess = by_token(Token::Number(LoginToken::from_random(1).number()));
     for refused in [&guess, &guess, &auth] {
-        assert_eq!(log_in(&it.cluster, 0, refused).await.err(), Some(4115));
+        assert_eq!(it.cluster.try_login(0, refused).await.err(), Some(4115));
     }
     let fresh = token_login(&it.cluster, "alice").await;
-    log_in(&it.cluster, 0, &fresh).await.unwrap();
+    it.cluster.try_login(0, &fresh).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,12 +174,9 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
     let (database, epoch) = Databases::of(&it.cluster).await.at(&key);
     let owner = Tid::of(alice.as_str()).encode_payload(Encoding::Thrift);
     database.put_token(epoch, &key, &owner, i64::MAX).await.unwrap();
-    let auth = TimAuth {
-        token: Some(Token::Number(token.number())),
-        ..TimAuth::default()
-    };
-    lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
-    log_in(&it.cluster, 0, &auth).await.unwrap();
+    let auth = by_token(Token::Number(token.number()));
+    lose_connection(&it, &alice, it.cluster.try_login(0, &auth).await.unwrap()).await;
+    it.cluster.try_login(0, &auth).await.unwrap();
 }
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
@@ -204,11 +186,11 @@ async fn full_renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
-    let mut old = log_in(&it.cluster, 0, &auth).await.unwrap();
+    let mut old = it.cluster.try_login(0, &auth).await.unwrap();
     it.cluster.advance(Duration::from_secs(16)).await;
-    let replay = while_there(&mut [&mut old], log_in(&it.cluster, 1, &auth)).await;
+    let replay = while_there(&mut [&mut old], it.cluster.try_login(1, &auth)).await;
     assert_eq!(replay.err(), Some(4115), "the client responds");
-    log_in(&it.cluster, 1, &auth).await.unwrap();
+    it.cluster.try_login(1, &auth).await.unwrap();
     assert_eq!(old.closed().await, Some(1001));
 }
 
@@ -222,13 +204,13 @@ async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
     .await;
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
-    let mut old = log_in(&it.cluster, 1, &auth).await.unwrap();
+    let mut old = it.cluster.try_login(1, &auth).await.unwrap();
     it.cluster.pause(1);
-    let mut resumed = log_in(&it.cluster, 0, &auth).await.unwrap();
+    let mut resumed = it.cluster.try_login(0, &auth).await.unwrap();
     it.cluster.resume(1);
     old.ack(Command::Logout).await;
     resumed.ping().await;
     // The end of the old session leaves the new one's lease alone.
     drop(resumed);
-    log_in(&it.cluster, 0, &auth).await.unwrap();
+    it.cluster.try_login(0, &auth).await.unwrap();
 }

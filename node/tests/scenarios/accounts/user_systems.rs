@@ -5,21 +5,20 @@
     clippy::unwrap_used,
     clippy::panic,
     clippy::too_many_lines,
-    reason = "tests stop at the first surprise, and a scenario is told in one piece"
+    reason = "tests, with each scenario in one function"
 )]
 
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
 use crate::support::databases::Databases;
 use crate::support::operators::Operators;
+use crate::support::person::by_token;
 use crate::support::raw::{self, DOMAIN, Raw};
-use crate::support::{PATIENCE, TestCluster, reference};
+use crate::support::{TestCluster, eventually, reference};
 use serde_json::json;
-use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, Tid, TimAuth, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
-use tokio::time::Instant;
+use tim_wire::{Command, Encoding, Tid, TimAuth, TimMessage, TimPresence, TimReq};
 
 fn named(name: &str, password: Option<&str>) -> TimAuth {
     TimAuth {
@@ -31,9 +30,7 @@ fn named(name: &str, password: Option<&str>) -> TimAuth {
 
 /// Logs in and fetches the offline messages. Returns the session or the error code.
 async fn log_in(port: u16, auth: &TimAuth) -> Result<Raw, i32> {
-    let mut client = Raw::connect(port).await;
-    client.send_struct(Command::Auth, auth).await;
-    let ack = client.login_answer().await;
+    let (mut client, ack) = Raw::attempt(port, auth).await;
     match ack.error {
         None => {
             assert_eq!(ack.n, auth.name, "the account is the name");
@@ -42,14 +39,6 @@ async fn log_in(port: u16, auth: &TimAuth) -> Result<Raw, i32> {
         }
         Some(error) => Err(error.code.unwrap()),
     }
-}
-
-async fn refused(client: &mut Raw, command: Command) -> i32 {
-    client.ack(command).await.error.unwrap().code.unwrap()
-}
-
-async fn text(client: &mut Raw) -> String {
-    client.message().await.data_string.unwrap()
 }
 
 async fn ask(client: &mut Raw, rtype: i32, node: &str) {
@@ -64,21 +53,22 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn anyone_logs_in_and_writes_to_anyone() {
-    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
-    cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
-    cluster.run_all().await;
-    let [first, second, third] = [0, 1, 2].map(|node| cluster.nodes[node].client_port);
+    let cluster = TestCluster::start_with(
+        3,
+        &["d0", "d1"],
+        "[accounts]\nids = \"names\"\nusers = \"anyone\"\n",
+    )
+    .await;
+    let [first, second, third] = [0, 1, 2].map(|node| cluster.port(node));
     let mut anna = log_in(first, &named("anna", None)).await.unwrap();
     let mut otto = log_in(second, &named("otto", Some("whatever"))).await.unwrap();
     anna.say("otto", "hello").await;
-    assert_eq!(text(&mut anna).await, "hello");
-    assert_eq!(text(&mut otto).await, "hello");
+    assert_eq!(anna.text().await, "hello");
+    assert_eq!(otto.text().await, "hello");
     // The recipient has never logged in.
     anna.say("ida", "welcome").await;
-    assert_eq!(text(&mut anna).await, "welcome");
-    let mut ida = Raw::connect(third).await;
-    ida.send_struct(Command::Auth, &named("ida", None)).await;
-    assert!(ida.ack(Command::Auth).await.ok);
+    assert_eq!(anna.text().await, "welcome");
+    let mut ida = Raw::logged_in(third, &named("ida", None)).await;
     let missed = ida.offline().await;
     assert_eq!(missed[0].data_string.as_deref(), Some("welcome"));
     for wrong in ["", "a|b"] {
@@ -91,10 +81,7 @@ async fn anyone_logs_in_and_writes_to_anyone() {
     let registered = raw::post(first, Command::Register, Encoding::Json, &named("new", Some("x"))).await;
     assert_eq!(registered.error.unwrap().code, Some(5103));
     let token = raw::post(first, Command::Token, Encoding::Json, &named("zoe", Some("x"))).await;
-    let auth = TimAuth {
-        token: Some(tim_wire::Token::Text(token.n.unwrap())),
-        ..TimAuth::default()
-    };
+    let auth = by_token(tim_wire::Token::Text(token.n.unwrap()));
     let mut zoe = Raw::connect(second).await;
     zoe.send_struct(Command::Auth, &auth).await;
     assert_eq!(zoe.ack(Command::Auth).await.n.as_deref(), Some("zoe"));
@@ -102,10 +89,10 @@ async fn anyone_logs_in_and_writes_to_anyone() {
     ask(&mut zoe, business::BLOCK_ROSTER, "otto").await;
     assert!(zoe.ack(Command::Business).await.ok);
     otto.say("zoe", "are you there?").await;
-    assert_eq!(refused(&mut otto, Command::Message).await, 4110);
+    assert_eq!(otto.error_code(Command::Message).await, 4110);
     assert!(
         cluster.log(0).contains("accounts.users is \"anyone\""),
-        "it is told"
+        "the setting is logged"
     );
 }
 
@@ -181,8 +168,7 @@ async fn presence_reaches(anna: &mut Raw, friends: [&mut Raw; 2]) {
     let presence = TimPresence::default();
     anna.send_struct(Command::BroadcastPresence, &presence).await;
     for friend in friends {
-        let told = friend.frame(Command::Presence).await;
-        let told = TimPresence::decode_payload(&told.payload, friend.encoding).unwrap();
+        let told = friend.presence().await;
         assert_eq!(told.from_tid.unwrap().node, "anna");
     }
 }
@@ -211,19 +197,14 @@ async fn external_user_database(kind: Option<Kind>) {
     let operators = Operators::new(kind);
     fill(&operators).await;
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
-    let file = cluster.directory.path().join("users.dsn");
-    std::fs::write(&file, &operators.dsn).unwrap();
-    cluster.extra = format!(
-        "[accounts]\nids = \"names\"\nusers = \"database\"\n[accounts.database]\ndsn_file = \"{}\"\n\
-         login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
-         exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"\n\
-         may_message = \"SELECT COUNT(*) FROM friends WHERE one = ? AND other = ?\"\n\
-         roster = \"SELECT other FROM friends WHERE one = ?\"\ntimeout_millis = 30000\nrest_millis = 100\n",
-        file.display()
-    );
+    let statements = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
+                      exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"\n\
+                      may_message = \"SELECT COUNT(*) FROM friends WHERE one = ? AND other = ?\"\n\
+                      roster = \"SELECT other FROM friends WHERE one = ?\"";
+    cluster.extra = operators.configuration(&cluster, statements);
     invalid_statements_stop_the_start(&mut cluster).await;
     cluster.run_all().await;
-    let [first, second] = [0, 1].map(|node| cluster.nodes[node].client_port);
+    let [first, second] = [0, 1].map(|node| cluster.port(node));
     let secret = |name: &str| named(name, Some(&format!("secret of {name}")));
     let mut anna = log_in(first, &secret("anna")).await.unwrap();
     let mut otto = log_in(second, &secret("otto")).await.unwrap();
@@ -240,13 +221,13 @@ async fn external_user_database(kind: Option<Kind>) {
     for _ in 0..2 {
         anna.say("otto", "hello").await;
         assert_eq!(
-            (text(&mut anna).await, text(&mut otto).await),
+            (anna.text().await, otto.text().await),
             ("hello".to_owned(), "hello".to_owned())
         );
     }
     let mut ida = log_in(second, &secret("ida")).await.unwrap();
     ida.say("anna", "may I?").await;
-    assert_eq!(refused(&mut ida, Command::Message).await, 4105);
+    assert_eq!(ida.error_code(Command::Message).await, 4105);
     let mut stream = TimMessage::direct("otto", tim_wire::structs::operation::STREAM);
     stream.data_string = Some("live".to_owned());
     anna.send_struct(Command::Message, &stream).await;
@@ -255,8 +236,7 @@ async fn external_user_database(kind: Option<Kind>) {
         Some("live")
     );
     ask(&mut anna, business::ROSTER, "").await;
-    let frame = anna.frame(Command::Nodes).await;
-    let roster = TimNodes::decode_payload(&frame.payload, anna.encoding).unwrap();
+    let roster = anna.nodes().await;
     assert_eq!(roster.nodelist.unwrap(), ["ida", "otto"]);
     presence_reaches(&mut anna, [&mut ida, &mut otto]).await;
     for operation in [
@@ -265,7 +245,7 @@ async fn external_user_database(kind: Option<Kind>) {
         business::BLOCK_ROSTER,
     ] {
         ask(&mut anna, operation, "ida").await;
-        assert_eq!(refused(&mut anna, Command::Business).await, 4107);
+        assert_eq!(anna.error_code(Command::Business).await, 4107);
     }
     let registered = raw::post(first, Command::Register, Encoding::Json, &named("new", Some("x"))).await;
     assert_eq!(registered.error.unwrap().code, Some(4107));
@@ -275,14 +255,13 @@ async fn external_user_database(kind: Option<Kind>) {
     let told = cluster.status(0).await.to_string();
     assert!(told.contains("TIM-N125") && !told.contains("secret of"), "{told}");
     anna.say("otto", "still here").await;
-    assert_eq!(text(&mut otto).await, "still here");
+    assert_eq!(otto.text().await, "still here");
     presence_gets_no_error_during_an_outage(&cluster, &mut anna).await;
     operators.run("ALTER TABLE gone RENAME TO people").await;
-    let deadline = Instant::now() + PATIENCE;
-    while log_in(first, &named("ida", Some("other"))).await.unwrap_err() != 4105 {
-        assert!(Instant::now() < deadline);
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    eventually("the user database is used again", async || {
+        log_in(first, &named("ida", Some("other"))).await.unwrap_err() == 4105
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -302,41 +281,26 @@ async fn external_user_database_on_mariadb() {
     external_user_database(Some(Kind::MariaDb)).await;
 }
 
-/// Waits until no deletion is in progress.
-async fn all_deleted(it: &Administered) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let (_, left) = it.call(0, &it.read, ("GET", "/deletions"), json!(null)).await;
-        if left["deletions"] == json!([]) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{left}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
 /// Deletes an external user's account, and checks that its next login creates a new one.
 async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let mut otto_online = log_in(port, otto).await.unwrap();
     let mut session = log_in(port, anna).await.unwrap();
     session.say("otto", "hello").await;
-    assert_eq!(text(&mut session).await, "hello");
-    assert_eq!(text(&mut otto_online).await, "hello");
+    assert_eq!(session.text().await, "hello");
+    assert_eq!(otto_online.text().await, "hello");
     otto_online.say("anna", "and hello").await;
-    assert_eq!(text(&mut session).await, "and hello");
+    assert_eq!(session.text().await, "and hello");
     let delete = ("DELETE", "/accounts/anna");
     assert_eq!(it.call(0, &it.admin, delete, json!(null)).await.0, 202);
     assert_eq!(session.closed().await, Some(1008));
     let refused = log_in(port, anna).await.unwrap_err();
     assert_eq!(refused, 4105, "not before it is done");
-    all_deleted(it).await;
+    it.await_deletions(0).await;
     let mut anna = log_in(port, anna).await.unwrap();
     otto_online.say("anna", "welcome").await;
-    assert_eq!(text(&mut anna).await, "welcome");
-    let (code, _) = it
-        .call(0, &it.read, ("GET", "/accounts/anna/profile"), json!(null))
-        .await;
+    assert_eq!(anna.text().await, "welcome");
+    let (code, _) = it.get(0, "/accounts/anna/profile").await;
     assert_eq!(code, 200);
     // The deleted account's messages are erased.
     let history = ("GET", "/accounts/otto/history/anna");
@@ -381,7 +345,7 @@ async fn deleted_external_user_can_log_in_again() {
     deleted_and_back(&it, &secret("anna"), &secret("otto")).await;
     // A user that the external database has removed cannot.
     operators.run("DELETE FROM people WHERE id = 'anna'").await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     assert_eq!(log_in(port, &secret("anna")).await.unwrap_err(), 4105);
 }
 
@@ -398,14 +362,14 @@ async fn node_with_exists_statement(operators: &Operators) -> Administered {
 /// Checks that the profile of an account that has never logged in can be read and changed.
 async fn has_a_profile_before_its_first_login(it: &Administered, account: &str) {
     let path = format!("/accounts/{account}/profile");
-    let (code, told) = it.call(0, &it.read, ("GET", &path), json!(null)).await;
+    let (code, told) = it.get(0, &path).await;
     assert_eq!((code, &told["nickname"]), (200, &json!(null)), "{told}");
     let nickname = json!({"nickname": "Annie"});
     let (code, told) = it.call(0, &it.operate, ("PATCH", &path), nickname).await;
     assert_eq!((code, &told["nickname"]), (200, &json!("Annie")), "{told}");
     let auth = named(account, Some(&format!("secret of {account}")));
-    log_in(it.cluster.nodes[0].client_port, &auth).await.unwrap();
-    let (_, told) = it.call(0, &it.read, ("GET", &path), json!(null)).await;
+    log_in(it.cluster.port(0), &auth).await.unwrap();
+    let (_, told) = it.get(0, &path).await;
     assert_eq!(told["nickname"], "Annie", "the login leaves it as it is");
 }
 
@@ -429,7 +393,7 @@ async fn external_user_has_a_profile_before_its_first_login() {
 async fn external_user_can_be_blocked_before_its_first_login() {
     let operators = Operators::new(None);
     let it = node_with_exists_statement(&operators).await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let anna = named("anna", Some("secret of anna"));
     let hour = json!({"seconds": 3600});
     let block = ("PUT", "/accounts/anna/block");
@@ -449,22 +413,22 @@ async fn external_user_can_be_blocked_before_its_first_login() {
 async fn history_is_empty_after_both_accounts_are_deleted() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let secret = named("otto", Some("secret of otto"));
     let mut otto = log_in(port, &secret).await.unwrap();
     otto.say("anna", "hello").await;
-    assert_eq!(text(&mut otto).await, "hello");
+    assert_eq!(otto.text().await, "hello");
     let delete = async |path: &str| {
-        let (code, _) = it.call(0, &it.admin, ("DELETE", path), json!(null)).await;
+        let (code, _) = it.api("DELETE", path, json!(null)).await;
         assert_eq!(code, 202);
     };
     delete("/accounts/anna").await;
     // A message during Anna's deletion must not hide Otto's earlier one from his own deletion.
     otto.say("anna", "are you there?").await;
     otto.ping().await;
-    all_deleted(&it).await;
+    it.await_deletions(0).await;
     delete("/accounts/otto").await;
-    all_deleted(&it).await;
+    it.await_deletions(0).await;
     let history = ("GET", "/accounts/anna/history/otto");
     let (code, page) = it.call(0, &it.admin, history, json!(null)).await;
     assert_eq!((code, &page["messages"]), (200, &json!([])), "{page}");
@@ -493,7 +457,8 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
     let body = body.join("\n");
     for (created, existing) in [(2, 0), (0, 2)] {
         let (code, told) = it
-            .send(0, &it.admin, ("POST", "/accounts/import"), body.as_bytes())
+            .cluster
+            .admin_send(0, &it.admin, ("POST", "/accounts/import"), body.as_bytes())
             .await;
         assert_eq!(
             (code, &told["created"], &told["existing"]),
@@ -510,12 +475,12 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
     }
     let account = AccountId::new(&id).unwrap();
     assert_eq!(stored_hash(&it.cluster, &account).await, hash);
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let mut wrong = Raw::connect(port).await;
     wrong
         .send_struct(Command::Auth, &raw::auth("bob", "other one"))
         .await;
-    assert_eq!(refused(&mut wrong, Command::Auth).await, 4105);
+    assert_eq!(wrong.error_code(Command::Auth).await, 4105);
     for _ in 0..2 {
         let mut bob = Raw::connect(port).await;
         assert_eq!(bob.login("bob", "old one").await.n.as_deref(), Some(id.as_str()));
@@ -525,33 +490,24 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
         let mut otto = Raw::connect(port).await;
         assert!(otto.login("otto", "older one").await.ok);
     }
-    let (_, profile) = it
-        .call(
-            0,
-            &it.read,
-            ("GET", &format!("/accounts/{id}/profile")),
-            json!(null),
-        )
-        .await;
+    let (_, profile) = it.get(0, &format!("/accounts/{id}/profile")).await;
     assert_eq!(profile["nickname"], "Bobby");
 }
 
 #[tokio::test(start_paused = true)]
 async fn non_friends_can_write_if_configured() {
-    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
-    cluster.extra = "[accounts]\nstrangers_may_write = true\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(2, &["d0", "d1"], "[accounts]\nstrangers_may_write = true\n").await;
     let anna_id = cluster.register(0, "anna").await;
     let otto_id = cluster.register(1, "otto").await;
     let mut anna = cluster.login(0, "anna").await;
     anna.say(&otto_id, "we do not know each other").await;
-    assert_eq!(text(&mut anna).await, "we do not know each other");
+    assert_eq!(anna.text().await, "we do not know each other");
     let mut otto = cluster.login(1, "otto").await;
     assert_eq!(otto.offline().await.len(), 1);
     ask(&mut otto, business::BLOCK_ROSTER, &anna_id).await;
     assert!(otto.ack(Command::Business).await.ok);
     anna.say(&otto_id, "hello?").await;
-    assert_eq!(refused(&mut anna, Command::Message).await, 4110);
+    assert_eq!(anna.error_code(Command::Message).await, 4110);
     anna.say("UHuS8PoK2LX", "nobody").await;
-    assert_eq!(refused(&mut anna, Command::Message).await, 4106);
+    assert_eq!(anna.error_code(Command::Message).await, 4106);
 }

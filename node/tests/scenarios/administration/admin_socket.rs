@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tim_wire::server_api::{AdmAck, AdmSubBean, AdmSubOnlineBean};
-use tim_wire::{Command, Encoding, WireStruct};
+use tim_wire::{Encoding, WireStruct};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
@@ -270,9 +270,7 @@ async fn log_in_and_out(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<S
     let mut come = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let name = format!("guest-{guest}-{}", come.len());
-        let mut client = Raw::connect(port).await;
-        client.send_struct(Command::Auth, &raw::auth(&name, "")).await;
-        assert!(client.ack(Command::Auth).await.ok);
+        let client = Raw::logged_in(port, &raw::auth(&name, "")).await;
         client.close().await;
         come.push(name);
     }
@@ -293,7 +291,7 @@ async fn slow_console_is_closed_and_others_miss_no_event() {
     let mut reading = Console::known(&it, 0).await;
     reading.subscribe().await;
     let stop = Arc::new(AtomicBool::new(false));
-    let port = it.cluster.nodes[0].client_port;
+    let port = it.cluster.port(0);
     let guests: Vec<_> = (0..GUESTS)
         .map(|guest| tokio::spawn(log_in_and_out(port, guest, Arc::clone(&stop))))
         .collect();
@@ -321,9 +319,7 @@ async fn slow_console_is_closed_and_others_miss_no_event() {
     for guest in guests {
         come.extend(guest.await.unwrap());
     }
-    let mut last = Raw::connect(port).await;
-    last.send_struct(Command::Auth, &raw::auth("last", "")).await;
-    assert!(last.ack(Command::Auth).await.ok);
+    let _last = Raw::logged_in(port, &raw::auth("last", "")).await;
     let heard = heard.await.unwrap();
     let missed: Vec<_> = come.difference(&heard).take(5).collect();
     assert!(missed.is_empty(), "{missed:?} of {}", come.len());

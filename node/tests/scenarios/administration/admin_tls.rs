@@ -4,15 +4,13 @@
 
 use crate::support::administered::Administered;
 use crate::support::thrift_client::{ThriftClient, Value, only};
-use crate::support::{CLUSTER, PATIENCE, TestCluster, http};
+use crate::support::{CLUSTER, TestCluster, eventually, http};
 use std::process::Command as Process;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_core::id::NodeName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 /// Returns a client configuration that trusts the cluster's CA and expects the first node's name.
@@ -43,14 +41,13 @@ async fn get(cluster: &TestCluster, path: &str) -> Option<(http::Answer, Vec<u8>
 }
 
 async fn until<T>(mut wanted: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = wanted().await {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "it did not become so");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut found = None;
+    eventually("the expected response", async || {
+        found = wanted().await;
+        found.is_some()
+    })
+    .await;
+    found.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,20 +2,16 @@
 //! and order as its client's request.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
-#![allow(clippy::too_many_lines, reason = "each is one story of a room, told in order")]
+#![allow(
+    clippy::too_many_lines,
+    reason = "each test follows one room through its life"
+)]
 
 use crate::support::administered::{Administered, FORM, JSON};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use tim_wire::Command;
-
-const BNTYPE_ADD: i32 = 4;
-const BNTYPE_FRIEND: i32 = 5;
-const BNTYPE_APPLIED: i32 = 9;
-const BNTYPE_PASSED: i32 = 10;
-const BNTYPE_REFUSED: i32 = 11;
-const BNTYPE_PULLED: i32 = 12;
-const BNTYPE_KICKED: i32 = 13;
+use tim_wire::structs::business;
 
 /// Three accounts, each with a client on its own node.
 struct People {
@@ -60,7 +56,7 @@ impl People {
     }
 
     async fn sees(&self, path: &str, field: &str) -> Value {
-        let (code, told) = self.it.call(2, &self.it.read, ("GET", path), Value::Null).await;
+        let (code, told) = self.it.get(2, path).await;
         assert_eq!(code, 200, "{path}: {told}");
         told[field].clone()
     }
@@ -73,7 +69,7 @@ async fn roster_changes_notify_as_client_requests_do() {
     people
         .done("PUT", &format!("/accounts/{alice}/roster/{bob}?text=hello"))
         .await;
-    let asked = people.clients[1].notice(BNTYPE_ADD).await;
+    let asked = people.clients[1].notice(business::ADD_ROSTER).await;
     assert_eq!(
         (asked.from_node(), asked.data_string.as_deref()),
         (Some(alice.as_str()), Some("hello"))
@@ -82,10 +78,10 @@ async fn roster_changes_notify_as_client_requests_do() {
         .done("PUT", &format!("/accounts/{bob}/roster/{alice}"))
         .await;
     assert_eq!(
-        people.clients[0].notice(BNTYPE_FRIEND).await.from_node(),
+        people.clients[0].notice(business::FRIEND).await.from_node(),
         Some(bob.as_str())
     );
-    people.clients[1].notice(BNTYPE_FRIEND).await;
+    people.clients[1].notice(business::FRIEND).await;
     for (one, other) in [(&alice, &bob), (&bob, &alice)] {
         let roster = people.sees(&format!("/accounts/{one}/roster"), "accounts").await;
         assert_eq!(roster, json!([other]));
@@ -96,17 +92,14 @@ async fn roster_changes_notify_as_client_requests_do() {
 
     people.clients[0].say(&bob, "between us").await;
     // As in upstream tim, a request to an existing friend repeats the notice.
-    let told = people.clients[1].notice(BNTYPE_FRIEND).await;
+    let told = people.clients[1].notice(business::FRIEND).await;
     assert_eq!(told.from_node(), Some(alice.as_str()));
     let said = people.clients[1].message().await;
     assert_eq!(said.data_string.as_deref(), Some("between us"));
     let path = format!("/accounts/{alice}/history/{bob}");
     let (code, problem) = people.does("GET", &path, Value::Null).await;
     assert_eq!((code, &problem["code"]), (403, &json!("TIM-A103")));
-    let (code, history) = people
-        .it
-        .call(0, &people.it.admin, ("GET", &path), Value::Null)
-        .await;
+    let (code, history) = people.it.api("GET", &path, Value::Null).await;
     let newest = &history["messages"][0];
     assert_eq!(
         (code, &newest["text"], &newest["from"]),
@@ -114,9 +107,7 @@ async fn roster_changes_notify_as_client_requests_do() {
     );
     assert!(people.it.cluster.log(0).contains("read_history"));
     let misspelt = format!("/accounts/{alice}/history/{alice}x");
-    let asked = people
-        .it
-        .call(0, &people.it.admin, ("GET", &misspelt), Value::Null);
+    let asked = people.it.api("GET", &misspelt, Value::Null);
     assert_eq!(asked.await.0, 404);
 
     people
@@ -145,16 +136,16 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
     people
         .done("PUT", &format!("/accounts/{bob}/rooms/{room}?text=me"))
         .await;
-    let applied = people.clients[0].notice(BNTYPE_APPLIED).await;
+    let applied = people.clients[0].notice(business::ADD_ROOM).await;
     assert_eq!(applied.data_string.as_deref(), Some("me"));
     people.done("DELETE", &format!("{path}/applications/{bob}")).await;
-    people.clients[1].notice(BNTYPE_REFUSED).await;
+    people.clients[1].notice(business::REFUSE_ROOM).await;
     people.done("PUT", &format!("/accounts/{bob}/rooms/{room}")).await;
-    people.clients[0].notice(BNTYPE_APPLIED).await;
+    people.clients[0].notice(business::ADD_ROOM).await;
     people.done("PUT", &format!("{path}/members/{bob}")).await;
-    people.clients[1].notice(BNTYPE_PASSED).await;
+    people.clients[1].notice(business::PASS_ROOM).await;
     people.done("PUT", &format!("{path}/members/{carol}")).await;
-    let pulled = people.clients[2].notice(BNTYPE_PULLED).await;
+    let pulled = people.clients[2].notice(business::PULL_ROOM).await;
     assert_eq!(pulled.from_node(), Some(alice.as_str()), "in the founder's name");
     let mut everybody = [alice.clone(), bob.clone(), carol.clone()];
     everybody.sort();
@@ -174,10 +165,7 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
     let over = json!({"founder": bob, "topic": "other plans"});
     let (code, told) = people.does("PATCH", &path, over).await;
     assert_eq!(code, 204, "{told}");
-    let (_, shown) = people
-        .it
-        .call(0, &people.it.read, ("GET", &path), Value::Null)
-        .await;
+    let (_, shown) = people.it.get(0, &path).await;
     assert_eq!(
         (
             &shown["founder"],
@@ -190,7 +178,7 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
     assert_eq!(shown["membersMax"], json!(100_000));
 
     people.done("DELETE", &format!("{path}/members/{carol}")).await;
-    let kicked = people.clients[2].notice(BNTYPE_KICKED).await;
+    let kicked = people.clients[2].notice(business::KICK_ROOM).await;
     assert_eq!(
         kicked.from_node(),
         Some(bob.as_str()),
@@ -269,23 +257,23 @@ async fn tim_2_0_api_manages_rooms_and_rosters() {
     assert_eq!(changed, json!({"ok": true, "timType": 0}));
     let joined = call("/timAddRoom", json!({"fromnode": bob, "room": room, "msg": "me"})).await;
     assert_eq!(joined["ok"], json!(true), "{joined}");
-    people.clients[0].notice(BNTYPE_APPLIED).await;
+    people.clients[0].notice(business::ADD_ROOM).await;
     let in_room = |from: &String, to: &String| json!({"fromnode": from, "room": room, "tonode": to});
     assert_eq!(
         call("/timRejectRoom", in_room(&alice, &bob)).await["ok"],
         json!(true)
     );
-    people.clients[1].notice(BNTYPE_REFUSED).await;
+    people.clients[1].notice(business::REFUSE_ROOM).await;
     assert_eq!(
         call("/timPullInRoom", in_room(&alice, &bob)).await["ok"],
         json!(true)
     );
-    people.clients[1].notice(BNTYPE_PULLED).await;
+    people.clients[1].notice(business::PULL_ROOM).await;
     let refused = call("/timPullInRoom", in_room(&alice, &bob)).await;
     assert_eq!(
         refused["error"]["code"],
         json!(4101),
-        "as a client is told: {refused}"
+        "the code that a client gets: {refused}"
     );
     let refused = call("/timKickRoom", in_room(&bob, &alice)).await;
     assert_eq!(refused["error"]["code"], json!(4105));
@@ -293,7 +281,7 @@ async fn tim_2_0_api_manages_rooms_and_rosters() {
         call("/timKickRoom", in_room(&alice, &bob)).await["ok"],
         json!(true)
     );
-    people.clients[1].notice(BNTYPE_KICKED).await;
+    people.clients[1].notice(business::KICK_ROOM).await;
     assert_eq!(
         call("/timBlockRoomMember", in_room(&alice, &bob)).await["ok"],
         json!(true)
@@ -318,13 +306,13 @@ async fn tim_2_0_api_manages_rooms_and_rosters() {
     let made = call("/timNewRoom", json!({"node": alice, "topic": "all"})).await;
     let joined = call("/timAddRoom", json!({"fromnode": bob, "room": made["n"]})).await;
     assert_eq!(joined["ok"], json!(true), "{made} {joined}");
-    people.clients[1].notice(BNTYPE_PASSED).await;
+    people.clients[1].notice(business::PASS_ROOM).await;
 
     let pair = |from: &String, to: &String| json!({"fromnode": from, "tonode": to, "msg": "hi"});
     assert_eq!(call("/timAddroster", pair(&alice, &bob)).await["ok"], json!(true));
-    people.clients[1].notice(BNTYPE_ADD).await;
+    people.clients[1].notice(business::ADD_ROSTER).await;
     call("/timAddroster", pair(&bob, &alice)).await;
-    people.clients[0].notice(BNTYPE_FRIEND).await;
+    people.clients[0].notice(business::FRIEND).await;
     assert_eq!(call("/timRmroster", pair(&alice, &bob)).await["ok"], json!(true));
     let refused = call("/timRmroster", pair(&alice, &bob)).await;
     assert_eq!(refused["error"]["code"], json!(4104));

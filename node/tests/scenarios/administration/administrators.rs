@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::{Administered, FORM, JSON, make_token};
+use crate::support::person::by_token;
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::{PATIENCE, TestCluster, http, replace_file};
 use serde_json::{Value, json};
@@ -15,10 +16,10 @@ on_redis!(full_on_redis:
     online_accounts_are_paged_across_nodes,
 );
 
-/// Waits for a forced logout and the end of the connection.
+/// Waits for a forced logout, which must be the connection's last frame.
 async fn is_out(client: &mut Raw) {
-    let told = client.ack(Command::Logout).await;
-    assert!(told.ok && client.next().await.is_none(), "{told:?}");
+    let ack = client.ack(Command::Logout).await;
+    assert!(ack.ok && client.next().await.is_none(), "{ack:?}");
 }
 
 fn told(problem: &Value) -> (&str, &str) {
@@ -163,7 +164,8 @@ async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
         .call(0, &it.admin, register, json!({"name": "a", "pasword": "b"}))
         .await;
     assert!(told(&problem).1.ends_with("did you mean password?"), "{problem}");
-    let (code, problem) = it.send(0, &it.admin, register, &[b' '; 5_000]).await;
+    let oversized = [b' '; 5_000];
+    let (code, problem) = it.cluster.admin_send(0, &it.admin, register, &oversized).await;
     assert_eq!((code, told(&problem).0), (413, "TIM-A108"));
     for (what, code, cause) in [
         (("GET", "/nothing"), 404, "TIM-A107"),
@@ -177,17 +179,13 @@ async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
         let (answered, problem) = it.call(0, &it.read, what, Value::Null).await;
         assert_eq!((answered, told(&problem).0), (code, cause), "{what:?}: {problem}");
     }
-    let mut codes = Vec::new();
+    let (mut codes, blocks) = (Vec::new(), ("GET", "/blocks"));
     for _ in 0..5 {
-        codes.push(
-            it.call(0, "tim-admin-wrong", ("GET", "/blocks"), Value::Null)
-                .await
-                .0,
-        );
+        codes.push(it.call(0, "tim-admin-wrong", blocks, Value::Null).await.0);
     }
     assert_eq!(codes, [401, 401, 401, 429, 429], "guesses are counted by address");
-    let (code, _) = it.call(0, &it.read, ("GET", "/blocks"), Value::Null).await;
-    assert_eq!(code, 200, "guesses of others are in nobody's way");
+    let (code, _) = it.get(0, "/blocks").await;
+    assert_eq!(code, 200, "failed guesses block no valid token");
 }
 
 /// The log identifies accounts and rooms by a hash.
@@ -205,10 +203,10 @@ async fn audit_log_names_subjects_and_refused_callers() {
     let (_, made) = it.call(0, &it.operate, ("POST", "/rooms"), founded).await;
     let room = made["room"].as_str().unwrap().to_owned();
     let member = format!("/rooms/{room}/members/{bob}");
-    assert_eq!(it.call(0, &it.admin, ("PUT", &member), Value::Null).await.0, 204);
+    assert_eq!(it.api("PUT", &member, Value::Null).await.0, 204);
     let history = format!("/rooms/{room}/history");
-    assert_eq!(it.call(0, &it.admin, ("GET", &history), Value::Null).await.0, 200);
-    assert_eq!(it.call(0, &it.read, ("GET", &history), Value::Null).await.0, 403);
+    assert_eq!(it.api("GET", &history, Value::Null).await.0, 200);
+    assert_eq!(it.get(0, &history).await.0, 403);
     assert_eq!(it.call(0, "wrong", ("GET", "/blocks"), Value::Null).await.0, 401);
     let log = it.cluster.log(0);
     for (operation, concerned) in [
@@ -288,9 +286,7 @@ async fn is_audited(it: &Administered, alice: &str) {
         !line.contains(alice) && !log.contains(&it.admin),
         "neither names nor tokens are logged"
     );
-    let (_, metrics) = http::get(it.cluster.nodes[1].admin_port, "/metrics")
-        .await
-        .unwrap();
+    let metrics = it.cluster.metrics(1).await;
     let counted = metrics
         .lines()
         .any(|line| line.contains("tim_admin_requests") && line.contains("set_password"));
@@ -304,14 +300,7 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
     let again = json!({"name": "alice", "password": "x", "domain": DOMAIN});
     let (code, problem) = it.call(1, &it.admin, ("POST", "/accounts"), again).await;
     assert_eq!((code, told(&problem).0), (409, "TIM-A106"));
-    let (code, found) = it
-        .call(
-            2,
-            &it.read,
-            ("GET", &format!("/accounts?name=alice&domain={DOMAIN}")),
-            Value::Null,
-        )
-        .await;
+    let (code, found) = it.get(2, &format!("/accounts?name=alice&domain={DOMAIN}")).await;
     assert_eq!((code, found["account"].as_str()), (200, Some(alice.as_str())));
 
     let profile = format!("/accounts/{alice}/profile");
@@ -319,7 +308,7 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
     assert_eq!(it.call(0, &it.operate, ("PATCH", &profile), change).await.0, 200);
     it.call(1, &it.operate, ("PATCH", &profile), json!({"area": "here"}))
         .await;
-    let (_, shown) = it.call(2, &it.read, ("GET", &profile), Value::Null).await;
+    let (_, shown) = it.get(2, &profile).await;
     assert_eq!(
         shown,
         json!({"nickname": "Al", "area": "here", "extend": {"team": "blue"}})
@@ -330,7 +319,7 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
         .call(1, &it.admin, ("PUT", &password), json!({"password": "another"}))
         .await;
     assert_eq!(set.0, 204);
-    let mut client = Raw::connect(it.cluster.nodes[2].client_port).await;
+    let mut client = Raw::connect(it.cluster.port(2)).await;
     client.login("alice", "another").await;
     client.close().await;
 
@@ -343,15 +332,14 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
         )
         .await;
     assert_eq!(code, 201, "{made}");
-    let mut client = Raw::connect(it.cluster.nodes[0].client_port).await;
+    let mut client = Raw::connect(it.cluster.port(0)).await;
     let token = Some(Token::Text(made["token"].as_str().unwrap().to_owned()));
     let auth = TimAuth {
         token,
         termtyp: Some(2),
         ..TimAuth::default()
     };
-    client.send_struct(Command::Auth, &auth).await;
-    let ack = client.ack(Command::Auth).await;
+    let ack = client.ack_of(Command::Auth, &auth).await;
     assert_eq!((ack.ok, ack.n.as_deref()), (true, Some(alice.as_str())));
 
     is_audited(&it, &alice).await;
@@ -382,7 +370,7 @@ async fn blocks_and_forced_logouts_reach_every_node() {
     }
     let mut other = it.cluster.login(2, "bob").await;
     let sessions = format!("/accounts/{alice}/sessions");
-    let (_, online) = it.call(0, &it.read, ("GET", &sessions), Value::Null).await;
+    let (_, online) = it.get(0, &sessions).await;
     assert_eq!(
         (
             online["online"].as_bool(),
@@ -398,7 +386,7 @@ async fn blocks_and_forced_logouts_reach_every_node() {
     other.ping().await;
 
     // Logged out, not blocked.
-    let mut client = Raw::connect(it.cluster.nodes[2].client_port).await;
+    let mut client = Raw::connect(it.cluster.port(2)).await;
     client.login("alice", "secret").await;
     let block = format!("/accounts/{alice}/block");
     let (code, said) = it
@@ -406,9 +394,9 @@ async fn blocks_and_forced_logouts_reach_every_node() {
         .await;
     assert_eq!((code, said), (200, json!({"untoldNodes": []})));
     is_out(&mut client).await;
-    let (_, listed) = it.call(1, &it.read, ("GET", "/blocks"), Value::Null).await;
+    let (_, listed) = it.get(1, "/blocks").await;
     assert_eq!(listed["blocks"][0]["account"], json!(alice));
-    let mut refused = Raw::connect(it.cluster.nodes[1].client_port).await;
+    let mut refused = Raw::connect(it.cluster.port(1)).await;
     refused
         .send_struct(Command::Auth, &raw::auth("alice", "secret"))
         .await;
@@ -421,18 +409,9 @@ async fn blocks_and_forced_logouts_reach_every_node() {
     )
     .await;
     is_out(&mut other).await;
-    let (_, first) = it
-        .call(0, &it.read, ("GET", "/blocks?limit=1"), Value::Null)
-        .await;
+    let (_, first) = it.get(0, "/blocks?limit=1").await;
     let next = first["next"].as_str().unwrap();
-    let (_, second) = it
-        .call(
-            0,
-            &it.read,
-            ("GET", &format!("/blocks?limit=1&cursor={next}")),
-            Value::Null,
-        )
-        .await;
+    let (_, second) = it.get(0, &format!("/blocks?limit=1&cursor={next}")).await;
     assert_ne!(first["blocks"][0]["account"], second["blocks"][0]["account"]);
     assert_eq!(second["next"], Value::Null);
     assert_eq!(
@@ -455,7 +434,7 @@ async fn online_accounts_are_paged_across_nodes() {
     let mut seen = Vec::new();
     let mut path = "/sessions?limit=3".to_owned();
     loop {
-        let (code, page) = it.call(seen.len(), &it.read, ("GET", &path), Value::Null).await;
+        let (code, page) = it.get(seen.len(), &path).await;
         assert_eq!((code, &page["missingNodes"]), (200, &json!([])), "{page}");
         for online in page["accounts"].as_array().unwrap() {
             assert_eq!(online["deviceClasses"].as_object().unwrap().len(), 1, "{online}");
@@ -467,11 +446,9 @@ async fn online_accounts_are_paged_across_nodes() {
     seen.sort();
     wanted.sort();
     assert_eq!(seen, wanted);
-    let (_, full) = it
-        .call(0, &it.read, ("GET", "/sessions?limit=10"), Value::Null)
-        .await;
+    let (_, full) = it.get(0, "/sessions?limit=10").await;
     assert_eq!(full["accounts"].as_array().unwrap().len(), 10);
-    assert_eq!(full["next"], Value::Null, "everybody was on it");
+    assert_eq!(full["next"], Value::Null, "one page holds all accounts");
 }
 
 #[tokio::test(start_paused = true)]
@@ -496,8 +473,7 @@ async fn virtual_rooms_are_created_and_removed_for_their_owner() {
         node: Some(room.to_owned()),
         ..TimReq::default()
     };
-    client.send_struct(Command::VirtualRoom, &subscribe).await;
-    assert!(client.ack(Command::VirtualRoom).await.ok);
+    client.accepted(Command::VirtualRoom, &subscribe).await;
     let remove = format!("/virtual-rooms/{room}?owner={alice}");
     assert_eq!(
         it.call(2, &it.operate, ("DELETE", &remove), Value::Null).await.0,
@@ -525,17 +501,9 @@ async fn token_removed_from_the_file_is_refused() {
         assert!(Instant::now() < deadline);
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
-    assert_eq!(
-        it.call(0, &it.admin, ("GET", "/blocks"), Value::Null).await.0,
-        401
-    );
+    assert_eq!(it.api("GET", "/blocks", Value::Null).await.0, 401);
     replace_file(&file, "surplus = 1\n");
-    let status = it
-        .cluster
-        .until(0, "/status", "the file is told", |_, body| {
-            body.contains("administrators.toml:1")
-        })
-        .await;
+    let status = it.cluster.until_text(0, "/status", "administrators.toml:1").await;
     assert!(
         status.contains("TIM-C103") && status.contains("surplus"),
         "{status}"
@@ -654,13 +622,9 @@ async fn tim_2_0_api_manages_accounts_tokens_and_blocks() {
         (&token["timType"], &token["n"]),
         (&json!(15), &json!("UHuS8PoK2LX"))
     );
-    let mut client = Raw::connect(port_of_clients(&it)).await;
-    let auth = TimAuth {
-        token: Some(Token::Number(token["t"].as_i64().unwrap())),
-        ..TimAuth::default()
-    };
-    client.send_struct(Command::Auth, &auth).await;
-    assert!(client.ack(Command::Auth).await.ok);
+    let mut client = Raw::connect(it.cluster.port(0)).await;
+    let auth = by_token(Token::Number(token["t"].as_i64().unwrap()));
+    client.accepted(Command::Auth, &auth).await;
     assert_eq!(
         it.post("/timOnline", JSON, "").await.1,
         json!([{"node": "UHuS8PoK2LX", "termtyp": 0}])
@@ -688,10 +652,6 @@ async fn tim_2_0_api_manages_accounts_tokens_and_blocks() {
     missing_fields_are_refused(&it).await;
 }
 
-fn port_of_clients(it: &Administered) -> u16 {
-    it.cluster.nodes[0].client_port
-}
-
 #[tokio::test(start_paused = true)]
 async fn stalled_body_holds_a_request_slot_until_the_timeout() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -707,7 +667,7 @@ async fn stalled_body_holds_a_request_slot_until_the_timeout() {
     let mut asked = [0; 25];
     slow.read_exact(&mut asked).await.unwrap();
     assert!(asked.starts_with(b"HTTP/1.1 100"));
-    let (code, problem) = it.call(0, &it.read, ("GET", "/blocks"), Value::Null).await;
+    let (code, problem) = it.get(0, "/blocks").await;
     assert_eq!(code, 503);
     assert!(told(&problem).1.contains("admin.requests_max"), "{problem}");
     let mut answer = String::new();
@@ -716,7 +676,7 @@ async fn stalled_body_holds_a_request_slot_until_the_timeout() {
         answer.starts_with("HTTP/1.1 504") && answer.contains("TIM-A109"),
         "{answer}"
     );
-    let (code, _) = it.call(0, &it.read, ("GET", "/blocks"), Value::Null).await;
+    let (code, _) = it.get(0, "/blocks").await;
     assert_eq!(code, 200);
 }
 

@@ -13,9 +13,7 @@ use tokio::net::TcpStream;
 /// Issues a credential for one of an account's bots.
 async fn issue(it: &Administered, account: &str, device: &str) -> String {
     let path = format!("/accounts/{account}/bot-credentials");
-    let (status, issued) = it
-        .call(0, &it.admin, ("POST", &path), json!({"device": device}))
-        .await;
+    let (status, issued) = it.api("POST", &path, json!({"device": device})).await;
     assert_eq!(status, 201, "{issued}");
     issued["token"].as_str().unwrap().to_owned()
 }
@@ -38,12 +36,7 @@ async fn first_request_with_an_id_wins() {
     );
     let (status, upload) = it.call(0, &token, ("POST", &path), file).await;
     assert_eq!(status, 201, "{upload}");
-    let put = http::request(
-        it.cluster.nodes[0].client_port,
-        "PUT",
-        upload["path"].as_str().unwrap(),
-        b"hi",
-    );
+    let put = http::request(it.cluster.port(0), "PUT", upload["path"].as_str().unwrap(), b"hi");
     assert!(put.await.unwrap().0 < 300);
 
     let body = json!({"id": 7, "peer": bob, "text": "one", "replyTo": 1, "mentions": [bob], "attachment": upload["id"]});
@@ -59,7 +52,7 @@ async fn first_request_with_an_id_wins() {
     assert_eq!(json!(extend), json!(["1", bob, upload["id"], "a.txt"]));
     let history = format!("/accounts/{bot}/history/{bob}");
     assert_eq!(
-        it.call(0, &it.admin, ("GET", &history), Value::Null).await.1["messages"],
+        it.api("GET", &history, Value::Null).await.1["messages"],
         json!([sent["message"]])
     );
 
@@ -75,10 +68,7 @@ async fn first_request_with_an_id_wins() {
     );
     assert_eq!((one.0 + other.0, &one.1), (200 + 201, &other.1));
     let delete = format!("{history}/{number}");
-    assert_eq!(
-        it.call(0, &it.admin, ("DELETE", &delete), Value::Null).await.0,
-        204
-    );
+    assert_eq!(it.api("DELETE", &delete, Value::Null).await.0, 204);
     let (status, erased) = send(&it, 0, as_bot, text(7, "one")).await;
     let shown = json!([
         status,
@@ -88,7 +78,7 @@ async fn first_request_with_an_id_wins() {
     ]);
     assert_eq!(shown, json!([200, true, number, null]));
     assert_eq!(
-        it.call(0, &it.admin, ("GET", &history), Value::Null).await.1["messages"],
+        it.api("GET", &history, Value::Null).await.1["messages"],
         json!([one.1["message"]])
     );
 
@@ -96,7 +86,7 @@ async fn first_request_with_an_id_wins() {
         format!("/accounts/{bot}/conversations/{bob}"),
         json!({"clearedNumber": one.1["message"]["number"]}),
     );
-    assert_eq!(it.call(0, &it.admin, ("PATCH", &path), cleared).await.0, 204);
+    assert_eq!(it.api("PATCH", &path, cleared).await.0, 204);
     let (status, unreadable) = send(&it, 0, as_bot, text(8, "a")).await;
     assert_eq!((status, &unreadable["message"]["text"]), (200, &Value::Null));
 }
@@ -195,13 +185,10 @@ async fn bot_is_an_ordinary_user_until_its_credential_ends() {
         let token = issue(&it, &bot, "helper").await;
         assert!(send(&it, 1, (&token, &bot), to(&bot)).await.0 < 300, "{path}");
         let url = format!("/accounts/{bot}{path}");
-        assert!(
-            it.call(0, &it.admin, (method, &url), body).await.0 < 300,
-            "{path}"
-        );
+        assert!(it.api(method, &url, body).await.0 < 300, "{path}");
         assert_eq!(send(&it, 1, (&token, &bot), to(&bot)).await.0, 401, "{path}");
         if path == "/block" {
-            assert!(it.call(0, &it.admin, ("DELETE", &url), Value::Null).await.0 < 300);
+            assert!(it.api("DELETE", &url, Value::Null).await.0 < 300);
             assert_eq!(send(&it, 1, (&token, &bot), to(&bot)).await.0, 401);
         }
     }

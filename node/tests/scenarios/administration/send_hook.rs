@@ -5,6 +5,7 @@
 use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::people::to_room;
+use crate::support::person::direct;
 use crate::support::raw::Raw;
 use aws_lc_rs::hmac;
 use axum::body::Bytes;
@@ -95,11 +96,9 @@ impl Stage {
             format!("[send_hook]\nurl = {url:?}\nsecret_file = {secret:?}\ntimeout_millis = 5000\n{more}");
         let it = Administered::start_on(cluster, &config).await;
         let ids = it.cluster.friends("alice", "bob").await;
-        let port = it.cluster.nodes[0].client_port;
-        let mut alice = Raw::messenger(port, "alice", None, Encoding::Thrift).await;
-        let mut bob = Raw::messenger(port, "bob", None, Encoding::Json).await;
-        alice.offline().await;
-        bob.offline().await;
+        let port = it.cluster.port(0);
+        let alice = Raw::online(port, "alice", None, Encoding::Thrift).await;
+        let bob = Raw::online(port, "bob", None, Encoding::Json).await;
         Self {
             it,
             hook,
@@ -147,15 +146,14 @@ impl Stage {
     async fn post(&self, id: i64, text: &str) -> (u16, Value) {
         let path = format!("/accounts/{}/messages", self.ids.0);
         let body = json!({"id": id, "peer": self.ids.1, "text": text});
-        self.it.call(0, &self.it.admin, ("POST", &path), body).await
+        self.it.api("POST", &path, body).await
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn verdicts_apply_to_messages_edits_and_reactions() {
     let mut stage = Stage::start("").await;
-    let mut reply = TimMessage::direct(&stage.ids.1, operation::NORMAL);
-    reply.data_string = Some("replace ***".to_owned());
+    let mut reply = direct(&stage.ids.1, operation::NORMAL, None, "replace ***");
     reply.extend = Some([(REPLY_TO.into(), "1".into()), ("own".into(), "rude".into())].into());
     stage.alice.send_struct(Command::Message, &reply).await;
     let (echo, message) = (stage.alice.message().await, stage.bob.message().await);
@@ -209,8 +207,7 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
         .send_struct(Command::Business, &request(business::ADD_ROSTER, &carol))
         .await;
     stage.refused(Command::Business, NO_LINKS).await;
-    stage.alice.send_struct(Command::Business, &new_room).await;
-    let room = stage.alice.ack(Command::Business).await.n.unwrap();
+    let room = stage.alice.ack_of(Command::Business, &new_room).await.n.unwrap();
     stage
         .alice
         .send_struct(
@@ -219,11 +216,12 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
         )
         .await;
     stage.refused(Command::Message, NO_LINKS).await;
-    stage
+    let error = stage
         .bob
-        .send_struct(Command::Business, &request(business::ADD_ROOM, &room))
-        .await;
-    let error = stage.bob.ack(Command::Business).await.error.unwrap();
+        .ack_of(Command::Business, &request(business::ADD_ROOM, &room))
+        .await
+        .error
+        .unwrap();
     assert!(error.info.unwrap().starts_with("TIM-P129"));
 
     let (status, problem) = stage.post(1, "refuse no links").await;
@@ -231,7 +229,7 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
     let (status, sent) = stage.post(1, "replace by REST").await;
     assert_eq!((status, &sent["message"]["text"]), (201, &json!("by REST")));
     assert_eq!(stage.post(1, "refuse no links").await, (200, sent));
-    assert_eq!(stage.bob.message().await.data_string.unwrap(), "by REST");
+    assert_eq!(stage.bob.text().await, "by REST");
 
     assert_eq!(
         stage.kinds(),
@@ -264,7 +262,7 @@ async fn overlapping_calls_keep_the_order_and_outlast_the_connection() {
 
     stage.send(operation::NORMAL, None, "wait 500").await;
     stage.alice.close_with(1000).await;
-    assert_eq!(stage.bob.message().await.data_string.unwrap(), "wait 500");
+    assert_eq!(stage.bob.text().await, "wait 500");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::PATIENCE;
 use crate::support::administered::Administered;
+use crate::support::person::of_class;
 use crate::support::raw::Raw;
 use crate::support::thrift_client::{ThriftClient, Value, only, texts};
 use std::time::Duration;
@@ -109,7 +109,7 @@ async fn idle_and_excess_connections_are_closed() {
     // The slot becomes free shortly after the connection has ended.
     let deadline = Instant::now() + PATIENCE;
     while !ThriftClient::is_served(port) {
-        assert!(Instant::now() < deadline, "the place is not given back");
+        assert!(Instant::now() < deadline, "the connection slot is not freed");
     }
 }
 
@@ -140,15 +140,14 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
                 (made.field(2), named(&made)),
                 (Some(&Value::I8(15)), alice.clone())
             );
-            let mut session = Raw::connect(served.it.cluster.nodes[0].client_port).await;
+            let mut session = Raw::connect(served.it.cluster.port(0)).await;
             let auth = TimAuth {
                 name: said.map(str::to_owned),
                 domain: said.map(|_| DOMAIN.to_owned()),
                 token: Some(Token::Text(made.text(7).unwrap().to_owned())),
                 ..TimAuth::default()
             };
-            session.send_struct(Command::Auth, &auth).await;
-            let ack = session.ack(Command::Auth).await;
+            let ack = session.ack_of(Command::Auth, &auth).await;
             assert!(ack.ok, "{kind} {said:?}: {ack:?}");
             session.close().await;
         }
@@ -161,10 +160,7 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
     let profile = Value::Struct(vec![(1, "Alice".into()), (2, "Al".into())]);
     client.done("ModifyUserInfo", only(vec![(1, (&alice).into()), (2, profile)]));
     let path = format!("/accounts/{alice}/profile");
-    let (_, shown) = served
-        .it
-        .call(0, &served.it.read, ("GET", &path), serde_json::Value::Null)
-        .await;
+    let (_, shown) = served.it.get(0, &path).await;
     assert_eq!(shown["nickname"], serde_json::json!("Al"));
     let log = served.it.cluster.log(0);
     let audited = log.lines().find(|line| line.contains("change_password")).unwrap();
@@ -247,7 +243,7 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
-    let mut of_alice = Raw::connect(served.it.cluster.nodes[1].client_port).await;
+    let mut of_alice = Raw::connect(served.it.cluster.port(1)).await;
     let login = of_alice.login("alice", "secret").await;
     let mut of_bob = served.it.cluster.login(2, "bob").await;
     let message = |more: Vec<(i16, Value)>| {
@@ -352,7 +348,7 @@ async fn messages_are_sent_on_behalf_of_offline_accounts() {
     assert_eq!(client.refused("ProxyMessage", in_room()), 4105);
     client.done("PullInRoom", texts(&[&bob, DOMAIN, &parcels, &alice]));
     client.done("ProxyMessage", in_room());
-    while of_bob.message().await.data_string.as_deref() != Some("in the room") {}
+    of_bob.skip_to_text("in the room").await;
 
     client.done("Blockroster", texts(&[&bob, DOMAIN, &alice]));
     let unwanted = said((2, 1), (account, bob.as_str()), "one more thing");
@@ -411,13 +407,9 @@ async fn offline_messages_are_read_and_confirmed() {
     client.done("DelOfflineMsg", confirmed(&[12, 13]));
     assert_eq!(waiting(&mut client, 0), [""; 0]);
     // A new device class starts at the account's cursor.
-    let mut phone = Raw::connect(served.it.cluster.nodes[0].client_port).await;
-    let auth = TimAuth {
-        termtyp: Some(1),
-        ..support::raw::auth("alice", "secret")
-    };
-    phone.send_struct(Command::Auth, &auth).await;
-    assert!(phone.ack(Command::Auth).await.ok);
+    let mut phone = Raw::connect(served.it.cluster.port(0)).await;
+    let auth = of_class("alice", 1);
+    phone.accepted(Command::Auth, &auth).await;
     assert_eq!(phone.offline().await, []);
 }
 
@@ -497,7 +489,7 @@ async fn room_methods_work() {
             said
         })
         .await;
-    while of_bob.message().await.data_string.as_deref() != Some("in the room") {}
+    of_bob.skip_to_text("in the room").await;
     let mut pulled = own(&alice);
     if let Value::Struct(fields) = &mut pulled {
         fields.truncate(3);
@@ -528,7 +520,7 @@ async fn virtual_room_methods_work() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
     let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
-    let mut of_bob = Raw::connect(served.it.cluster.nodes[2].client_port).await;
+    let mut of_bob = Raw::connect(served.it.cluster.port(2)).await;
     let login = of_bob.login("bob", "secret").await;
     let room = named(&client.done("VirtualroomRegister", texts(&[&alice, DOMAIN])));
     client.done("VirtualroomAddAuth", texts(&[&alice, DOMAIN, &room, &bob]));

@@ -4,11 +4,12 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::{Administered, FORM, JSON};
-use crate::support::raw::{Raw, auth};
+use crate::support::person::{DIRECT_HISTORY, befriend, texts};
+use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::{message_kind, operation};
-use tim_wire::{Command, ConnectionId, Encoding, TimMessage, TimMessageList, TimReq, WireStruct};
+use tim_wire::{Command, ConnectionId, Encoding, TimMessage, WireStruct};
 
 /// How long to wait for a frame that must not arrive.
 const SOON: Duration = Duration::from_millis(500);
@@ -22,10 +23,8 @@ async fn tell(it: &Administered, node: usize, body: Value) -> Value {
 }
 
 async fn login(it: &Administered, node: usize, name: &str) -> (Raw, String) {
-    let mut client = Raw::connect(it.cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, &auth(name, "secret")).await;
-    let ack = client.ack(Command::Auth).await;
-    assert!(ack.ok, "{ack:?}");
+    let mut client = Raw::connect(it.cluster.port(node)).await;
+    let ack = client.login(name, "secret").await;
     (client, ack.n2.unwrap())
 }
 
@@ -84,7 +83,7 @@ async fn system_messages_reach_online_and_offline_accounts() {
     assert_eq!(texts, ["maintenance at ten", "second", "third"]);
     is_from_the_system(&waited[0], &bob, "maintenance at ten");
     assert_eq!(waited[0].is_offline, Some(true));
-    is_in_no_history(&mut late, &alice).await;
+    assert_eq!(late.newest(DIRECT_HISTORY, &alice, 10).await, []);
     // Confirmations become durable shortly after they are sent.
     loop {
         late.close().await;
@@ -93,20 +92,6 @@ async fn system_messages_reach_online_and_offline_accounts() {
             break;
         }
     }
-}
-
-async fn is_in_no_history(client: &mut Raw, peer: &str) {
-    let request = TimReq {
-        rtype: Some(1),
-        node: Some(peer.to_owned()),
-        req_int: Some(0),
-        req_int2: Some(10),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::PullMessages, &request).await;
-    let page = client.frame(Command::PullMessages).await;
-    let page = TimMessageList::decode_payload(&page.payload, client.encoding).unwrap();
-    assert_eq!(page.message_list.unwrap_or_default().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -119,10 +104,7 @@ async fn system_messages_survive_a_node_crash() {
     it.cluster.kill(0);
     let (mut late, _) = login(&it, 1, "bob").await;
     let waited = late.offline().await;
-    let texts: Vec<_> = waited
-        .iter()
-        .filter_map(|message| message.data_string.clone())
-        .collect();
+    let texts = texts(waited);
     assert_eq!(texts, ["0", "1", "2", "3", "4"]);
 }
 
@@ -167,7 +149,7 @@ async fn invalid_messages_and_connection_ids_are_refused() {
         ("12", frame, 404),
     ] {
         let path = format!("/connections/{connection}/messages");
-        let (code, problem) = it.call(0, &it.admin, ("POST", &path), body).await;
+        let (code, problem) = it.api("POST", &path, body).await;
         assert_eq!(code, wanted, "{problem}");
     }
 }
@@ -187,12 +169,7 @@ async fn tim_2_0_api_sends_as_the_system_and_as_a_connection() {
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
     let (mut hers, connection) = login(&it, 2, "alice").await;
     let (mut his, _) = login(&it, 1, "bob").await;
-    hers.add_friend(&bob).await;
-    his.notice(4).await;
-    his.add_friend(&alice).await;
-    for friend in [&mut hers, &mut his] {
-        friend.notice(5).await;
-    }
+    befriend((&mut hers, &alice), (&mut his, &bob)).await;
     let list = json!({"nodes": {"nodelist": [alice, bob]}, "message": {"msType": 1, "odType": 1, "dataString": "one"}});
     assert_eq!(
         it.post("/timOsMessage", JSON, &list.to_string()).await,

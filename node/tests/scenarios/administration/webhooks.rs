@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::people::{OPEN, to_room};
+use crate::support::person::befriend;
 use crate::support::raw::Raw;
 use crate::support::receiver::{Receiver, Told};
 use crate::support::{PATIENCE, TestCluster};
@@ -10,8 +12,8 @@ use aws_lc_rs::hmac;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tim_wire::structs::{business, message_kind, operation};
-use tim_wire::{Command, Tid, TimMessage, TimPresence, TimReq, WireStruct as _};
+use tim_wire::Command;
+use tim_wire::structs::operation;
 
 on_redis!(on_redis:
     sessions_of_a_crashed_node_are_reported_offline,
@@ -67,12 +69,7 @@ async fn friends(cluster: &TestCluster, nodes: [usize; 2]) -> (Raw, Raw, [String
     ];
     let mut alice = cluster.login(nodes[0], "alice").await;
     let mut bob = cluster.login(nodes[1], "bob").await;
-    alice.add_friend(&ids[1]).await;
-    bob.notice(4).await;
-    bob.add_friend(&ids[0]).await;
-    for friend in [&mut alice, &mut bob] {
-        friend.notice(5).await;
-    }
+    befriend((&mut alice, &ids[0]), (&mut bob, &ids[1])).await;
     (alice, bob, ids)
 }
 
@@ -137,41 +134,14 @@ async fn offline_event_is_sent_with_offline_notices_disabled() {
     assert!(bob.silent(Command::Presence, TOGETHER).await);
 }
 
-/// Creates an open room with these members, and returns its ID.
-async fn new_room(founder: &mut Raw, members: &[&str]) -> String {
-    let ask = |rtype, node: &str, other: Option<&str>| TimReq {
-        rtype: Some(rtype),
-        node: Some(node.to_owned()),
-        node2: other.map(str::to_owned),
-        req_int: Some(2),
-        ..TimReq::default()
-    };
-    founder
-        .send_struct(Command::Business, &ask(business::NEW_ROOM, "topic", None))
-        .await;
-    let room = founder.ack(Command::Business).await.n.unwrap();
-    for member in members {
-        let pull = ask(business::PULL_ROOM, &room, Some(member));
-        founder.send_struct(Command::Business, &pull).await;
-        assert!(founder.ack(Command::Business).await.ok);
-    }
-    room
-}
-
 #[tokio::test(start_paused = true)]
 async fn room_joins_and_messages_are_reported() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "include_content = true");
     cluster.run_all().await;
     let (mut alice, _bob, ids) = friends(&cluster, [0, 0]).await;
-    let room = new_room(&mut alice, &[&ids[1]]).await;
-    let said = TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type: operation::NORMAL,
-        room_tid: Some(Tid::of(room.as_str())),
-        data_string: Some("hello, room".to_owned()),
-        ..TimMessage::default()
-    };
+    let room = alice.new_room(OPEN, &[&ids[1]]).await;
+    let said = to_room(room.as_str(), operation::NORMAL, "hello, room");
     alice.send_struct(Command::Message, &said).await;
     receiver
         .until("the message", |it| !of_type(it, "message.sent").is_empty())
@@ -181,7 +151,7 @@ async fn room_joins_and_messages_are_reported() {
     assert_eq!(message["content"]["dataString"], "hello, room");
     let joined = |event: &Value| event["change"] == "joined" && event["account"] == ids[1];
     receiver
-        .until("who came", |it| of_type(it, "room.changed").iter().any(joined))
+        .until("the join", |it| of_type(it, "room.changed").iter().any(joined))
         .await;
     let created = |event: &Value| event["change"] == "created" && event["by"] == ids[0];
     assert!(of_type(&receiver, "room.changed").iter().any(created));
@@ -195,11 +165,11 @@ async fn account_deletion_reports_its_room_changes() {
     let more = format!("{webhooks}[accounts.deletion]\nsettle_seconds = 8");
     let it = Administered::start_on(cluster, &more).await;
     let (mut alice, mut bob, ids) = friends(&it.cluster, [0, 0]).await;
-    let alone = new_room(&mut alice, &[]).await;
-    let handed_over = new_room(&mut alice, &[&ids[1]]).await;
-    let joined = new_room(&mut bob, &[&ids[0]]).await;
+    let alone = alice.new_room(OPEN, &[]).await;
+    let handed_over = alice.new_room(OPEN, &[&ids[1]]).await;
+    let joined = bob.new_room(OPEN, &[&ids[0]]).await;
     let path = format!("/accounts/{}", ids[0]);
-    let (code, begun) = it.call(0, &it.admin, ("DELETE", &path), Value::Null).await;
+    let (code, begun) = it.api("DELETE", &path, Value::Null).await;
     assert_eq!(code, 202, "{begun}");
     let changes = |it: &Receiver, room: &str| -> Vec<String> {
         let told = of_type(it, "room.changed").into_iter();
@@ -213,7 +183,7 @@ async fn account_deletion_reports_its_room_changes() {
         (&joined, &["left"]),
     ] {
         receiver
-            .until("what became of a room", |it| changes(it, room) == told)
+            .until("the room's changes", |it| changes(it, room) == told)
             .await;
     }
     let left = |event: &Value| event["change"] == "left" && event["account"] == ids[0];
@@ -242,8 +212,7 @@ async fn sessions_of_a_crashed_node_are_reported_offline() {
     receiver
         .until("offline", |it| of_account(it, "account.offline", &ids[0]))
         .await;
-    let told = bob.frame(Command::Presence).await;
-    let told = TimPresence::decode_payload(&told.payload, bob.encoding).unwrap();
+    let told = bob.presence().await;
     assert_eq!(
         (told.offline, told.from_tid.unwrap().node),
         (Some(true), ids[0].clone())
@@ -271,9 +240,7 @@ async fn account_absent_after_a_cluster_restart_is_reported_offline() {
             .until("online", |it| of_account(it, "account.online", id))
             .await;
     }
-    cluster.kill(0);
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.restart(0).await;
     let _bob = cluster.login(0, "bob").await;
     receiver
         .until("offline", |it| of_account(it, "account.offline", &ids[0]))
@@ -294,7 +261,7 @@ async fn await_reported_failure(cluster: &TestCluster) {
         }
     };
     let told = tokio::time::timeout(PATIENCE, told).await;
-    told.expect("no node says that events are not accepted");
+    told.expect("no node reports the failed delivery");
 }
 
 #[tokio::test(start_paused = true)]
@@ -358,7 +325,7 @@ async fn outbox_drops_its_oldest_events_at_the_limit() {
     }
     let is_dropped = |line: &str| line.starts_with("tim_webhook_events") && line.contains("dropped");
     cluster
-        .until(0, "/metrics", "events given up", |_, body| {
+        .until(0, "/metrics", "dropped events", |_, body| {
             body.lines().any(is_dropped)
         })
         .await;

@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
+use crate::support::people::OPEN;
+use crate::support::person::nodes_query;
 use crate::support::raw::Raw;
-use tim_wire::structs::{business, node_kind};
-use tim_wire::{Command, Encoding, TimNodes, TimReq, TimRoomBean, TimUserBean, WireStruct};
+use tim_wire::structs::node_kind;
+use tim_wire::{Command, TimNodes, TimRoomBean, TimUserBean};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
@@ -15,7 +17,7 @@ const KEY: &str = "Sec-WebSocket-Key: 89tQYTX6jyQgQdIykpeYXQ==\r\n";
 
 /// Logs in without padding, after a handshake that starts with `headers`.
 async fn log_in(cluster: &TestCluster, name: &str, headers: [&str; 2]) -> Raw {
-    let address = ("127.0.0.1", cluster.nodes[0].client_port);
+    let address = ("127.0.0.1", cluster.port(0));
     let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
     let request = format!(
         "GET /tim HTTP/1.1\r\n{}Connection: upgrade\r\nSec-WebSocket-Version: 13\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n",
@@ -40,7 +42,7 @@ async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() 
     let mut timgo = log_in(&cluster, "alice", [KEY, ORIGIN]).await;
     let text = "字".repeat(3_000);
     timgo.say(&bob_id, &text).await;
-    assert_eq!(timgo.message().await.data_string.unwrap(), text);
+    assert_eq!(timgo.text().await, text);
 
     let mut atim = log_in(&cluster, "bob", [ORIGIN, KEY]).await;
     atim.is_like_atim = true;
@@ -70,12 +72,7 @@ async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() 
 }
 
 async fn query(client: &mut Raw, id: &str) -> TimNodes {
-    let query = TimNodes {
-        nodelist: Some(vec![id.to_owned()]),
-        ..TimNodes::default()
-    };
-    client.send_struct(Command::Nodes, &query).await;
-    TimNodes::decode_payload(&client.frame(Command::Nodes).await.payload, Encoding::Thrift).unwrap()
+    client.query(&nodes_query(0, &[id])).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,14 +80,7 @@ async fn profile_requests_without_a_type_are_inferred_from_their_content() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let account = cluster.register(0, "alice").await;
     let mut client = cluster.login(0, "alice").await;
-    let create = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("old".to_owned()),
-        req_int: Some(2),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &create).await;
-    let room = client.ack(Command::Business).await.n.unwrap();
+    let room = client.new_room(OPEN, &[]).await;
     let new = Some("new".to_owned());
     let profile = TimUserBean {
         name: new.clone(),
@@ -109,8 +99,7 @@ async fn profile_requests_without_a_type_are_inferred_from_their_content() {
             roommap,
             ..TimNodes::default()
         };
-        client.send_struct(Command::Nodes, &change).await;
-        assert!(client.ack(Command::Nodes).await.ok);
+        client.accepted(Command::Nodes, &change).await;
     }
     let users = query(&mut client, &account).await;
     assert_eq!(

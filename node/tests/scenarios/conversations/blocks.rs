@@ -8,7 +8,7 @@ use crate::support::people::{OPEN, PRIVATE, People};
 use crate::support::raw::{DOMAIN, Raw};
 use crate::support::thrift_client::{ThriftClient, Value, only, texts};
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Tid, TimMessage, TimPresence, TimRoomBean, WireStruct};
+use tim_wire::{Command, Tid, TimMessage, TimPresence, TimRoomBean};
 
 async fn block(people: &mut People, blocker: &str, blocked: &str) {
     let id = people.id(blocked);
@@ -21,12 +21,6 @@ async fn assert_blocked(client: &mut Raw) {
     for _ in 0..2 {
         assert_eq!(client.refusal(Command::Business).await.0, 4110);
     }
-}
-
-async fn next_status(client: &mut Raw) -> String {
-    let frame = client.frame(Command::Presence).await;
-    let presence = TimPresence::decode_payload(&frame.payload, client.encoding);
-    presence.unwrap().status.unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -81,9 +75,7 @@ async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[accounts]\nallow_non_friend_messages = true\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[accounts]\nallow_non_friend_messages = true\n").await;
     let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;
     block(&mut people, "bob", "alice").await;
     let room = people.room("bob", OPEN).await;
@@ -118,14 +110,14 @@ async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() 
             .at("alice")
             .send_struct(command, &presence("of alice"))
             .await;
-        assert_eq!(next_status(people.at("carol")).await, "of alice");
+        assert_eq!(people.at("carol").presence().await.status.unwrap(), "of alice");
     }
     people.hears_nothing("alice").await;
     people
         .at("carol")
         .send_struct(Command::Presence, &presence("of carol"))
         .await;
-    assert_eq!(next_status(people.at("bob")).await, "of carol");
+    assert_eq!(people.at("bob").presence().await.status.unwrap(), "of carol");
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,5 +134,5 @@ async fn backend_acting_for_a_blocked_account_is_blocked_too() {
         let presence = Value::Struct(vec![(4, from.into()), (5, (&bob).into()), (8, status.into())]);
         backend.done("TimPresenceBroadcast", only(vec![(2, presence)]));
     }
-    assert_eq!(next_status(&mut of_bob).await, "of the system");
+    assert_eq!(of_bob.presence().await.status.unwrap(), "of the system");
 }

@@ -1,8 +1,9 @@
 //! A stored message that cannot be decoded is skipped. It blocks neither later messages nor its batch or page.
 
-#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::databases::Databases;
+use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::Raw;
 use crate::support::{PATIENCE, TestCluster};
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use tim_core::id::{AccountId, DeviceClass, MessageKey};
 use tim_core::placement;
 use tim_peer::envelope::Envelope;
 use tim_wire::structs::operation;
-use tim_wire::{Command, Encoding, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
+use tim_wire::{Encoding, Tid, TimMessage};
 use tokio::time::Instant;
 
 /// The text that marks a message for corruption.
@@ -76,15 +77,10 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
 
 /// Logs Bob in with JSON, for which the node must decode each stored message.
 async fn bob(cluster: &TestCluster) -> Raw {
-    let mut bob = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut bob = Raw::connect(cluster.port(0)).await;
     bob.encoding = Encoding::Json;
     bob.login("bob", "secret").await;
     bob
-}
-
-fn texts(messages: Vec<TimMessage>) -> Vec<String> {
-    let texts = messages.into_iter().filter_map(|message| message.data_string);
-    texts.collect()
 }
 
 /// Waits until Bob has durably confirmed everything.
@@ -97,7 +93,7 @@ async fn nothing_waits(cluster: &TestCluster) {
         if waited.is_empty() {
             return;
         }
-        assert!(Instant::now() < deadline, "given again and again: {waited:?}");
+        assert!(Instant::now() < deadline, "delivered repeatedly: {waited:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -109,30 +105,21 @@ async fn damaged_message_is_skipped() {
     let both = [&alice, &bob_id].map(|id| AccountId::new(id).unwrap());
     cluster.terminate(0).await;
     store(&cluster, &both, &["damaged", "in a batch"]).await;
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     let mut client = bob(&cluster).await;
     assert_eq!(texts(client.offline().await), ["in a batch"]);
-    let request = TimReq {
-        rtype: Some(1),
-        node: Some(alice),
-        req_int: Some(0),
-        req_int2: Some(50),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::PullMessages, &request).await;
-    let page = client.frame(Command::PullMessages).await.payload;
-    let page = TimMessageList::decode_payload(&page, Encoding::Json).unwrap();
-    assert_eq!(texts(page.message_list.unwrap()), ["in a batch"]);
+    assert_eq!(
+        texts(client.newest(DIRECT_HISTORY, &alice, 50).await),
+        ["in a batch"]
+    );
     client.close().await;
     nothing_waits(&cluster).await;
     cluster.terminate(0).await;
     store(&cluster, &both, &["damaged", "by itself"]).await;
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     // A client that does not request its offline messages gets them one by one.
     let mut client = bob(&cluster).await;
-    assert_eq!(client.message().await.data_string.as_deref(), Some("by itself"));
+    assert_eq!(client.text().await, "by itself");
     client.close().await;
     nothing_waits(&cluster).await;
 }

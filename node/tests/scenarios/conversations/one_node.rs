@@ -9,9 +9,7 @@ use tim_wire::{Command, Encoding, TimAck, TimMessage, TimReq, WireStruct};
 
 #[tokio::test(start_paused = true)]
 async fn backlog_is_pushed_if_the_client_does_not_request_it() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\noffline_grace_millis = 300\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\noffline_grace_millis = 300\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     sender.say(&bob, "are you there?").await;
@@ -23,9 +21,7 @@ async fn backlog_is_pushed_if_the_client_does_not_request_it() {
 
 #[tokio::test(start_paused = true)]
 async fn redelivery_follows_the_configured_timeout_until_confirmed() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\nconfirm_timeout_millis = 300\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nconfirm_timeout_millis = 300\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     let mut receiver = cluster.login(0, "bob").await;
@@ -82,8 +78,8 @@ async fn client_retry_is_deduplicated() {
     let again = sender.message().await;
     assert_eq!((first.id, first.mid), (Some(77), again.mid));
     sender.say(&bob, "next").await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("once"));
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("next"));
+    assert_eq!(receiver.text().await, "once");
+    assert_eq!(receiver.text().await, "next");
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,8 +110,7 @@ async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
     ];
     for (number, (mut message, code, info)) in (1..).zip(expected) {
         message.id = Some(number);
-        client.send_struct(Command::Message, &message).await;
-        let ack = client.ack(Command::Message).await;
+        let ack = client.ack_of(Command::Message, &message).await;
         assert_eq!(ack.t2, Some(number), "the message that is refused");
         let error = ack.error.unwrap();
         assert_eq!(error.code, Some(code), "{info}");
@@ -140,7 +135,7 @@ async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
     client
         .send(client_frame(Command::Message, Encoding::Json, b"{broken"))
         .await;
-    assert_eq!(client.ack(Command::Message).await.error.unwrap().code, Some(4113));
+    assert_eq!(client.error_code(Command::Message).await, 4113);
     for rtype in [1, 2, 18, 19, 20] {
         let request = TimReq {
             rtype: Some(rtype),
@@ -148,27 +143,23 @@ async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
         };
         client.send_struct(Command::Business, &request).await;
     }
-    client
-        .send_struct(Command::Presence, &tim_wire::TimPresence::default())
-        .await;
-    let nobody = client.ack(Command::Presence).await.error.unwrap();
-    assert_eq!(nobody.code, Some(4106), "presence has to name somebody");
+    let nobody = client
+        .ack_of(Command::Presence, &tim_wire::TimPresence::default())
+        .await
+        .error
+        .unwrap();
+    assert_eq!(nobody.code, Some(4106), "a presence needs a recipient");
     client
         .send_struct(Command::BroadcastPresence, &tim_wire::TimPresence::default())
         .await;
-    client
-        .send_struct(Command::Auth, &raw::auth("alice", "secret"))
-        .await;
-    let ack = client.ack(Command::Auth).await;
+    let ack = client.ack_of(Command::Auth, &raw::auth("alice", "secret")).await;
     assert!(ack.ok && ack.n.is_none(), "logged in already");
     client.ping().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn refusals_name_their_message_and_an_oversized_one_blocks_no_other() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[limits]\nframe_bytes_max = 16777216\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[limits]\nframe_bytes_max = 16777216\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let stranger = cluster.register(0, "carol").await;
     let (client, mut events) = support::load::client(&cluster, "alice", 0).await;
@@ -241,6 +232,6 @@ async fn ports_serve_their_index_and_status_pages() {
     let path = "/drain?id=test&limit_seconds=5";
     let (code, body) = http::request(node.admin_port, "POST", path, &[]).await.unwrap();
     let body = String::from_utf8_lossy(&body).into_owned();
-    assert_eq!(code, 200, "whoever is on this machine may ask: {body}");
+    assert_eq!(code, 200, "a local caller may drain: {body}");
     assert!(body.contains("sessionsRemaining"), "{body}");
 }

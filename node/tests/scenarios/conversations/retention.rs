@@ -1,46 +1,25 @@
 //! Retention deletes old messages during a chat. History and offline delivery continue with the remaining ones.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "tests stop at the first surprise"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
+use crate::support::people::to_room;
+use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::Raw;
-use crate::support::{PATIENCE, TestCluster, http};
+use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
-use std::time::Duration;
+use tim_wire::Command;
 use tim_wire::structs::{message_kind, operation};
-use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
-use tokio::time::Instant;
-
-/// Returns the texts of the newest 50 messages with `peer`.
-async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
-    let request = TimReq {
-        rtype: Some(1),
-        node: Some(peer.to_owned()),
-        req_int: Some(0),
-        req_int2: Some(50),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::PullMessages, &request).await;
-    let frame = client.frame(Command::PullMessages).await;
-    let list = TimMessageList::decode_payload(&frame.payload, client.encoding).unwrap();
-    let messages = list.message_list.unwrap_or_default();
-    messages
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect()
-}
 
 #[tokio::test(start_paused = true)]
 async fn entries_beyond_the_limit_are_deleted_and_chat_continues() {
-    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
-    cluster.extra =
-        "[storage.retention]\nentries_per_conversation_max = 5\ninterval_seconds = 1\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(
+        3,
+        &["d0", "d1"],
+        "[storage.retention]\nentries_per_conversation_max = 5\ninterval_seconds = 1\n",
+    )
+    .await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     sender.offline().await;
@@ -48,38 +27,19 @@ async fn entries_beyond_the_limit_are_deleted_and_chat_continues() {
         sender.say(&bob, &number.to_string()).await;
         sender.message().await;
     }
-    let deadline = Instant::now() + PATIENCE;
-    while history(&mut sender, &bob).await != ["19", "18", "17", "16", "15"] {
-        assert!(Instant::now() < deadline);
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually("five messages remain", async || {
+        texts(sender.newest(DIRECT_HISTORY, &bob, 50).await) == ["19", "18", "17", "16", "15"]
+    })
+    .await;
     // Bob has received none of them. He gets the remaining ones in order, and the deleted ones block nothing.
     let mut late = cluster.login(1, "bob").await;
-    let missed: Vec<_> = late
-        .offline()
-        .await
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect();
+    let missed = texts(late.offline().await);
     assert_eq!(missed, ["15", "16", "17", "18", "19"]);
     sender.say(&bob, "now").await;
-    assert_eq!(late.message().await.data_string.as_deref(), Some("now"));
+    assert_eq!(late.text().await, "now");
     late.say(&alice, "thank you").await;
-    loop {
-        if sender.message().await.data_string.as_deref() == Some("thank you") {
-            break;
-        }
-    }
-    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
-    let others = http::get(cluster.nodes[1].admin_port, "/metrics")
-        .await
-        .unwrap()
-        .1
-        + &http::get(cluster.nodes[2].admin_port, "/metrics")
-            .await
-            .unwrap()
-            .1;
-    let all = metrics + &others;
+    sender.skip_to_text("thank you").await;
+    let all = cluster.metrics(0).await + &cluster.metrics(1).await + &cluster.metrics(2).await;
     assert!(
         all.contains("tim_retention_removed") && all.contains("tim_retention_ended"),
         "{all}"
@@ -95,7 +55,7 @@ const KINDS: [(&str, &str); 3] = [
 
 /// Whether a page of history still has the message.
 async fn page(it: &Administered, path: &str) -> bool {
-    let (code, page) = it.call(0, &it.admin, ("GET", path), Value::Null).await;
+    let (code, page) = it.api("GET", path, Value::Null).await;
     assert_eq!(code, 200, "{page}");
     let messages = page["messages"].as_array().unwrap();
     messages.iter().any(|message| message["text"] == "said")
@@ -103,7 +63,7 @@ async fn page(it: &Administered, path: &str) -> bool {
 
 /// Whether the system message is still among Alice's offline messages. Confirms it.
 async fn system_message_waits(it: &Administered) -> bool {
-    let mut device = Raw::connect(it.cluster.nodes[0].client_port).await;
+    let mut device = Raw::connect(it.cluster.port(0)).await;
     device.login("alice", "secret").await;
     let waited = device.offline().await;
     waited.iter().any(|message| {
@@ -113,10 +73,8 @@ async fn system_message_waits(it: &Administered) -> bool {
 
 async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
-    for name in server.iter().flat_map(|_| &cluster.databases) {
-        let server = server.unwrap();
-        let dsn = server.dsn(&server.create_database().unwrap());
-        std::fs::write(cluster.directory.path().join("dsn").join(name), dsn).unwrap();
+    if let Some(server) = server {
+        cluster.use_server(server);
     }
     let more = format!(
         "[storage.retention]\n{key} = 2\ninterval_seconds = 1\npause_millis = 0\n[sessions]\nper_account_max = 100\n"
@@ -130,13 +88,7 @@ async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     sender.offline().await;
     sender.say(&bob, "said").await;
     sender.message().await;
-    let message = TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type: operation::NORMAL,
-        room_tid: Some(Tid::of(&room)),
-        data_string: Some("said".to_owned()),
-        ..TimMessage::default()
-    };
+    let message = to_room(&room, operation::NORMAL, "said");
     sender.send_struct(Command::Message, &message).await;
     sender.message().await;
     // The system message must stay undelivered.
@@ -148,11 +100,7 @@ async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     assert_eq!(code, 200, "{told}");
     let said = tim_environment::clock::unix_time().as_secs_f64();
     // Waits for a scan that began after the messages expired, and for one more.
-    let deadline = Instant::now() + PATIENCE;
-    while last_scan_ended(&it).await < said + 6.0 {
-        assert!(Instant::now() < deadline, "{key}: no walk");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    eventually(key, async || last_scan_ended(&it).await >= said + 6.0).await;
     let found = [
         page(&it, &format!("/accounts/{alice}/history/{bob}")).await,
         page(&it, &format!("/rooms/{room}/history")).await,
@@ -167,9 +115,7 @@ async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
 
 /// Returns the time by which every database had finished its latest retention scan, in Unix seconds.
 async fn last_scan_ended(it: &Administered) -> f64 {
-    let (_, metrics) = http::get(it.cluster.nodes[0].admin_port, "/metrics")
-        .await
-        .unwrap();
+    let metrics = it.cluster.metrics(0).await;
     let ended = metrics
         .lines()
         .filter(|line| line.starts_with("tim_retention_ended"));

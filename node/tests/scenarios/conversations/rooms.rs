@@ -10,9 +10,12 @@ use tokio::time::Instant;
 on_one_node_and_on_three!(member_that_does_not_confirm_delays_no_other);
 
 async fn member_that_does_not_confirm_delays_no_other(nodes: usize) {
-    let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
-    cluster.extra = "[sessions]\nconfirm_timeout_millis = 60000\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(
+        nodes,
+        &["d0", "d1"],
+        "[sessions]\nconfirm_timeout_millis = 60000\n",
+    )
+    .await;
     let mut people = People::online_at(cluster, &["a", "b", "c"]).await;
     let room = people.room("a", OPEN).await;
     people.join("b", &room).await;

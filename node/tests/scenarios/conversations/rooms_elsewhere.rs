@@ -1,16 +1,14 @@
 //! Rooms whose members come from an external database, on one node and on three.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "tests stop at the first surprise"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod tables;
 mod talk;
 
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
+use crate::support::people::to_room;
+use crate::support::person::{ROOM_HISTORY, history, nodes_query, room_change, texts};
 use crate::support::raw::Raw;
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::json;
@@ -18,7 +16,7 @@ use std::time::Duration;
 use tables::{NOT_REMEMBERED, ROOM_MEMBERS, Tables};
 use talk::*;
 use tim_wire::structs::{business, node_kind, operation};
-use tim_wire::{Command, Tid, TimMessageList, TimNodes, TimRoomBean, WireStruct};
+use tim_wire::{Command, Tid, TimRoomBean};
 use tokio::time::Instant;
 
 const EVERYBODY: [&str; 4] = ["anna", "eva", "ida", "otto"];
@@ -54,7 +52,7 @@ async fn check_delivery(tables: &Tables, count: usize) {
     let mut anna = log_in(&cluster, 0, "anna").await;
     let mut otto = log_in(&cluster, 1, "otto").await;
     let mut ida = log_in(&cluster, 2, "ida").await;
-    say(&mut anna, "tea", "one").await;
+    anna.say_in("tea", "one").await;
     let taken_in = otto.notice(business::PULL_ROOM).await;
     assert_eq!(
         (taken_in.from_tid, taken_in.room_tid),
@@ -65,11 +63,11 @@ async fn check_delivery(tables: &Tables, count: usize) {
     assert_eq!(may_not_say(&mut ida, "nowhere").await, 4106, "no such room");
 
     tables.add("tea", "ida").await;
-    say(&mut ida, "tea", "two").await;
+    ida.say_in("tea", "two").await;
     all_hear([&mut anna, &mut otto, &mut ida], "two").await;
 
     tables.remove("tea", "otto").await;
-    say(&mut anna, "tea", "three").await;
+    anna.say_in("tea", "three").await;
     all_hear([&mut anna, &mut ida], "three").await;
     otto.notice(business::KICK_ROOM).await;
     assert_eq!(may_not_say(&mut otto, "tea").await, 4105);
@@ -77,23 +75,24 @@ async fn check_delivery(tables: &Tables, count: usize) {
     // A member that has never logged in gets offline messages too.
     tables.add("tea", "otto").await;
     tables.add("tea", "eva").await;
-    say(&mut anna, "tea", "four").await;
+    anna.say_in("tea", "four").await;
     all_hear([&mut anna, &mut ida], "four").await;
-    assert_eq!(hears(&mut otto).await, "four", "and not what was said meanwhile");
+    assert_eq!(
+        hears(&mut otto).await,
+        "four",
+        "no message from before he rejoined"
+    );
     let (mut eva, missed) = log_in_to(&cluster, 1, "eva").await;
-    let texts: Vec<_> = missed
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect();
+    let texts = texts(missed);
     assert_eq!(texts, ["four"]);
-    say(&mut eva, "tea", "five").await;
+    eva.say_in("tea", "five").await;
     all_hear([&mut anna, &mut otto, &mut ida, &mut eva], "five").await;
 
     // A room without members does not exist. It returns unchanged with its members.
     tables.run("UPDATE members SET room = 'gone'").await;
     assert_eq!(may_not_say(&mut anna, "tea").await, 4106);
     tables.run("UPDATE members SET room = 'tea'").await;
-    say(&mut otto, "tea", "six").await;
+    otto.say_in("tea", "six").await;
     all_hear([&mut anna, &mut otto, &mut ida, &mut eva], "six").await;
 }
 
@@ -106,12 +105,16 @@ async fn queries_follow_external_membership(count: usize) {
     assert_eq!(own_rooms(&mut otto).await, ["sun", "tea"]);
     assert_eq!(own_rooms(&mut anna).await, ["tea"]);
     assert_eq!(members(&mut otto, "sun").await, ["ida", "otto"]);
-    let known = info(&mut anna, &["tea", "sun", "nowhere"]).await;
-    let ids: Vec<&str> = known.iter().map(|(id, _)| id.as_str()).collect();
+    let known = anna
+        .query(&nodes_query(node_kind::ROOM_INFO, &["tea", "sun", "nowhere"]))
+        .await
+        .roommap
+        .unwrap();
+    let ids: Vec<&str> = known.keys().map(String::as_str).collect();
     assert_eq!(ids, ["sun", "tea"]);
-    assert!(known.iter().all(|(_, room)| room.founder.is_none()));
+    assert!(known.values().all(|room| room.founder.is_none()));
     ask(&mut anna, business::ROOM_USERS, "sun", "").await;
-    assert_eq!(refused(&mut anna, Command::Business).await, 4104);
+    assert_eq!(anna.error_code(Command::Business).await, 4104);
 
     tables.add("sun", "anna").await;
     assert_eq!(members(&mut anna, "sun").await, ["anna", "ida", "otto"]);
@@ -119,38 +122,27 @@ async fn queries_follow_external_membership(count: usize) {
     // Members of one room can send each other stored and transient messages.
     for kind in [operation::NORMAL, operation::STREAM] {
         say_within(&mut anna, "sun", "otto", kind).await;
-        let told = loop {
-            let (message, sync_id) = otto.unconfirmed_message().await;
-            if let Some(sync_id) = sync_id {
-                otto.confirm(sync_id).await;
-            }
-            if message.od_type == kind {
-                break message;
-            }
-        };
+        let told = otto.skip_to(|message| message.od_type == kind).await;
         assert_eq!(told.data_string.as_deref(), Some("between us"));
     }
     // This room has not been used yet.
     tables.add("moon", "anna").await;
     tables.add("moon", "otto").await;
-    let mut live = to_room("moon", "live");
-    live.od_type = operation::STREAM;
+    let live = to_room("moon", operation::STREAM, "live");
     anna.send_struct(Command::Message, &live).await;
     assert_eq!(hears(&mut otto).await, "live");
-    say(&mut otto, "sun", "noted").await;
+    otto.say_in("sun", "noted").await;
     assert_eq!(hears(&mut otto).await, "noted");
-    pull_history(&mut anna, "sun").await;
-    let frame = anna.frame(Command::PullMessages).await;
-    let page = TimMessageList::decode_payload(&frame.payload, anna.encoding).unwrap();
-    let page = page.message_list.unwrap();
+    let page = anna.newest(ROOM_HISTORY, "sun", 50).await;
     assert_eq!(page[0].data_string.as_deref(), Some("noted"));
 
     tables.remove("sun", "anna").await;
-    pull_history(&mut anna, "sun").await;
-    assert_eq!(refused(&mut anna, Command::PullMessages).await, 4105);
+    anna.send_struct(Command::PullMessages, &history(ROOM_HISTORY, "sun", 0, 50))
+        .await;
+    assert_eq!(anna.error_code(Command::PullMessages).await, 4105);
     tables.remove("moon", "anna").await;
     say_within(&mut anna, "moon", "otto", operation::NORMAL).await;
-    assert_eq!(refused(&mut anna, Command::Message).await, 4105);
+    assert_eq!(anna.error_code(Command::Message).await, 4105);
     assert_eq!(own_rooms(&mut anna).await, ["tea"]);
     room_changes_are_refused(&mut otto).await;
     assert_eq!(members(&mut otto, "sun").await, ["ida", "otto"]);
@@ -162,22 +154,18 @@ async fn room_changes_are_refused(client: &mut Raw) {
             continue;
         }
         ask(client, rtype, "sun", "anna").await;
-        assert_eq!(refused(client, Command::Business).await, 4107, "{rtype}");
+        assert_eq!(client.error_code(Command::Business).await, 4107, "{rtype}");
         if rtype != business::NEW_ROOM {
-            assert_eq!(refused(client, Command::Business).await, 4107, "said twice");
+            assert_eq!(client.error_code(Command::Business).await, 4107, "the second ack");
         }
     }
     let topic = TimRoomBean {
         topic: Some("mine".to_owned()),
         ..TimRoomBean::default()
     };
-    let change = TimNodes {
-        ntype: node_kind::MODIFY_ROOM,
-        roommap: Some([("sun".to_owned(), topic)].into()),
-        ..TimNodes::default()
-    };
+    let change = room_change("sun", topic);
     client.send_struct(Command::Nodes, &change).await;
-    assert_eq!(refused(client, Command::Nodes).await, 4107);
+    assert_eq!(client.error_code(Command::Nodes).await, 4107);
 }
 
 /// Concurrent first uses on any nodes add each member exactly once.
@@ -192,7 +180,7 @@ async fn concurrent_first_uses_add_each_member_once(count: usize) {
         clients.push(log_in(&cluster, place, name).await);
     }
     for (client, name) in clients.iter_mut().zip(EVERYBODY) {
-        say(client, "crowd", name).await;
+        client.say_in("crowd", name).await;
     }
     for client in &mut clients {
         let (mut texts, mut notices) = (Vec::new(), 0);
@@ -220,20 +208,20 @@ async fn cached_rooms_work_while_the_database_is_down() {
     let cluster = tables.cluster(1, "remembered_millis = 600000").await;
     let mut anna = log_in(&cluster, 0, "anna").await;
     let mut otto = log_in(&cluster, 0, "otto").await;
-    say(&mut anna, "tea", "one").await;
+    anna.say_in("tea", "one").await;
     all_hear([&mut anna, &mut otto], "one").await;
     tables.run("ALTER TABLE members RENAME TO gone").await;
-    say(&mut anna, "tea", "two").await;
+    anna.say_in("tea", "two").await;
     all_hear([&mut anna, &mut otto], "two").await;
     assert_eq!(may_not_say(&mut anna, "sun").await, 5104);
     ask(&mut anna, business::USER_ROOMS, "", "").await;
-    assert_eq!(refused(&mut anna, Command::Business).await, 5104);
+    assert_eq!(anna.error_code(Command::Business).await, 5104);
     let told = cluster.status(0).await.to_string();
     assert!(told.contains("TIM-N125"), "{told}");
     tables.run("ALTER TABLE gone RENAME TO members").await;
     let deadline = Instant::now() + PATIENCE;
     loop {
-        say(&mut anna, "sun", "back").await;
+        anna.say_in("sun", "back").await;
         // The message is echoed, or refused during the backoff.
         let frame = anna
             .frame_where(|frame| matches!(frame.command(), Some(Command::Message | Command::Ack)))
@@ -253,7 +241,7 @@ async fn member_list_beyond_rows_max_is_refused() {
     let cluster = tables.cluster(1, &more).await;
     let mut anna = log_in(&cluster, 0, "anna").await;
     let mut otto = log_in(&cluster, 0, "otto").await;
-    say(&mut anna, "tea", "one").await;
+    anna.say_in("tea", "one").await;
     all_hear([&mut anna, &mut otto], "one").await;
     tables.add("tea", "ida").await;
     assert_eq!(may_not_say(&mut anna, "tea").await, 5104);
@@ -267,10 +255,10 @@ async fn member_list_beyond_rows_max_is_refused() {
     }
     assert!(!told.contains("tea"), "{told}");
     // The database is healthy, so other rooms are unaffected.
-    say(&mut anna, "sun", "alone").await;
+    anna.say_in("sun", "alone").await;
     assert_eq!(hears(&mut anna).await, "alone");
     tables.remove("tea", "zoe").await;
-    say(&mut anna, "tea", "two").await;
+    anna.say_in("tea", "two").await;
     let next = otto.message().await;
     assert_eq!(
         (next.bn_type, next.data_string.as_deref()),
@@ -327,7 +315,7 @@ async fn admin_api_reads_external_rooms_and_refuses_changes() {
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let more = tables.configuration(&cluster, NOT_REMEMBERED);
     let it = Administered::start_on(cluster, &more).await;
-    let read = async |path: &str| it.call(0, &it.admin, ("GET", path), json!(null)).await;
+    let read = async |path: &str| it.api("GET", path, json!(null)).await;
     let (code, room) = read("/rooms/tea").await;
     assert_eq!((code, &room["members"]), (200, &json!(2)), "{room}");
     assert!(room.get("founder").is_none(), "{room}");
@@ -336,7 +324,7 @@ async fn admin_api_reads_external_rooms_and_refuses_changes() {
     assert_eq!(listed["accounts"], json!(["anna", "ida", "otto"]));
     assert_eq!(read("/rooms/nowhere").await.0, 404);
     let mut anna = log_in(&it.cluster, 0, "anna").await;
-    say(&mut anna, "tea", "hello").await;
+    anna.say_in("tea", "hello").await;
     assert_eq!(hears(&mut anna).await, "hello");
     let (_, page) = read("/rooms/tea/history").await;
     assert_eq!(page["messages"][0]["text"], "hello", "{page}");

@@ -3,12 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::people::{OPEN, People};
+use crate::support::repartition::split_request;
 use crate::support::talking_room::TalkingRoom;
 use crate::support::{TestCluster, operator};
 use std::time::Duration;
-use tim_proto::control::v1::{
-    RepartitionOperation, RepartitionPhase, RepartitionStatusRequest, StartRepartitionRequest,
-};
+use tim_proto::control::v1::{RepartitionPhase, RepartitionStatusRequest};
 use tim_wire::structs::business;
 
 /// The interval between one member's messages.
@@ -27,8 +26,7 @@ async fn room_messages_survive_node_crashes_once_and_in_order() {
         more(&rooms, 50).await;
         cluster.kill(victim);
         more(&rooms, 50).await;
-        cluster.spawn(victim);
-        cluster.ready(victim).await;
+        cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
     more(&rooms, 50).await;
@@ -55,15 +53,7 @@ async fn rooms_work_during_a_split() {
         rooms.push(room);
     }
     let mut control = operator::connect(&people.cluster, 0).await;
-    let request = StartRepartitionRequest {
-        operation_id: "split-1".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        from: 0,
-        at: 524_288,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 1_000,
-        ..Default::default()
-    };
+    let request = split_request("split-1", 524_288, 1_000);
     let mut number = 0;
     let mut started = false;
     loop {
@@ -98,7 +88,7 @@ async fn rooms_work_during_a_split() {
         assert_eq!(members.nodelist.unwrap().len(), 2, "{room}");
         assert_eq!(
             people.info("c", room).await.unwrap().topic.as_deref(),
-            Some("the topic")
+            Some("topic")
         );
         people.say("a", room, "behind the split").await;
         people.all_hear(&["a", "b"], "behind the split").await;

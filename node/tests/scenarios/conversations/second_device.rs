@@ -1,46 +1,37 @@
 //! A device misses nothing after its first login, including the account's own messages from other devices. It does not
 //! get messages that were read before that login.
 
-#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::databases::Databases;
-use crate::support::raw::{self, Raw};
+use crate::support::people::{OPEN, PRIVATE};
+use crate::support::person::of_class;
+use crate::support::raw::Raw;
 use crate::support::socket::Socket;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{PATIENCE, TestCluster, eventually};
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::placement;
 use tim_store::PositionQuery;
 use tim_wire::frame::client_frame;
-use tim_wire::structs::{business, message_kind, operation};
-use tim_wire::{Command, Encoding, Tid, TimAuth, TimMessage, TimReq, WireStruct};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, TimReq, WireStruct};
 
 const TELEPHONE: i8 = 1;
 const LAPTOP: i8 = 2;
 
-fn auth(class: i8) -> TimAuth {
-    TimAuth {
-        termtyp: Some(class),
-        ..raw::auth("bob", "secret")
-    }
-}
-
 /// Logs in as one of Bob's devices.
 async fn device(cluster: &TestCluster, class: i8) -> Raw {
     let node = usize::from(class.unsigned_abs()) % cluster.nodes.len();
-    let mut device = Raw::connect(cluster.nodes[node].client_port).await;
-    device.send_struct(Command::Auth, &auth(class)).await;
-    assert!(device.ack(Command::Auth).await.ok);
-    device
+    Raw::logged_in(cluster.port(node), &of_class("bob", class)).await
 }
 
 /// Logs a device in and out, and returns the texts of its offline messages.
 async fn visit(cluster: &TestCluster, class: i8) -> Vec<String> {
     let mut device = device(cluster, class).await;
-    let waited = device.offline().await;
+    let texts = device.offline_texts().await;
     device.close().await;
-    let texts = waited.into_iter().filter_map(|message| message.data_string);
-    texts.collect()
+    texts
 }
 
 /// Returns the texts of all offline messages of a device, once its confirmations are durable.
@@ -83,46 +74,8 @@ async fn normal_close_confirms_the_echo() {
         let mut cursors = found[0].as_ref().unwrap().cursors.iter();
         cursors.any(|cursor| cursor.class == DeviceClass(TELEPHONE) && cursor.cursor.0 == mid.cast_unsigned())
     };
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while !is_confirmed().await {
-        assert!(tokio::time::Instant::now() < deadline, "it waits");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    eventually("the cursor is saved", is_confirmed).await;
     assert_eq!(visit(&cluster, TELEPHONE).await, Vec::<String>::new());
-}
-
-/// Creates a room: private with `kind` 1, open with 2.
-async fn new_room(founder: &mut Raw, kind: i64) -> String {
-    let request = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("topic".to_owned()),
-        req_int: Some(kind),
-        ..TimReq::default()
-    };
-    founder.send_struct(Command::Business, &request).await;
-    founder.ack(Command::Business).await.n.unwrap()
-}
-
-/// Creates an open room, adds a member, and sends a message there.
-async fn say_in_new_room(founder: &mut Raw, member: &str, text: &str) {
-    let room = new_room(founder, 2).await;
-    let pull = TimReq {
-        rtype: Some(business::PULL_ROOM),
-        node: Some(room.clone()),
-        node2: Some(member.to_owned()),
-        ..TimReq::default()
-    };
-    founder.send_struct(Command::Business, &pull).await;
-    assert!(founder.ack(Command::Business).await.ok);
-    let message = TimMessage {
-        ms_type: message_kind::ROOM,
-        od_type: operation::NORMAL,
-        room_tid: Some(Tid::of(room)),
-        data_string: Some(text.to_owned()),
-        ..TimMessage::default()
-    };
-    founder.send_struct(Command::Message, &message).await;
-    founder.message().await;
 }
 
 async fn a_laptop_misses_nothing(nodes: usize) {
@@ -149,13 +102,14 @@ async fn a_laptop_misses_nothing(nodes: usize) {
     // The response follows the result of the earlier request.
     friend.offline().await;
     texts.push("hi".to_owned());
-    say_in_new_room(&mut alice, &bob, "to the room").await;
+    let room = alice.new_room(OPEN, &[&bob]).await;
+    alice.says_in(&room, "to the room").await;
     texts.push("to the room".to_owned());
     texts.sort();
     for class in [TELEPHONE, LAPTOP] {
         let mut read = read_all(&cluster, class).await;
         read.sort();
-        assert_eq!(read, texts, "class {class}; {carol} has asked");
+        assert_eq!(read, texts, "class {class}, with the friend request of {carol}");
     }
 }
 
@@ -221,7 +175,7 @@ async fn second_device_gets_only_open_applications(nodes: usize) {
     let mut telephone = device(&cluster, TELEPHONE).await;
     telephone.offline().await;
     visit(&cluster, LAPTOP).await;
-    let room = new_room(&mut telephone, 1).await;
+    let room = telephone.new_room(PRIVATE, &[]).await;
     for name in ["carol", "dave"] {
         let account = cluster.register(0, name).await;
         let application = TimReq {
@@ -234,14 +188,9 @@ async fn second_device_gets_only_open_applications(nodes: usize) {
         applicant.send_struct(Command::Business, &application).await;
         telephone.notice(business::ADD_ROOM).await;
         if name == "carol" {
-            let pull = TimReq {
-                rtype: Some(business::PULL_ROOM),
-                node: Some(room.clone()),
-                node2: Some(account),
-                ..TimReq::default()
-            };
-            telephone.send_struct(Command::Business, &pull).await;
-            assert!(telephone.ack(Command::Business).await.ok);
+            telephone
+                .performs(business::PULL_ROOM, &room, Some(&account))
+                .await;
         }
     }
     telephone.close().await;
@@ -269,8 +218,8 @@ async fn unread_copy_from_another_device_is_redelivered() {
     let (alice, _) = cluster.friends("alice", "bob").await;
     let mut laptop = device(&cluster, LAPTOP).await;
     // The test reads the phone's socket directly, so the phone responds to no WebSocket ping.
-    let mut telephone = Socket::upgraded(cluster.nodes[0].client_port).await;
-    let login = auth(TELEPHONE).encode_payload(Encoding::Thrift);
+    let mut telephone = Socket::upgraded(cluster.port(0)).await;
+    let login = of_class("bob", TELEPHONE).encode_payload(Encoding::Thrift);
     let login = client_frame(Command::Auth, Encoding::Thrift, &login);
     telephone.send_message(&login).await;
     telephone.send_message(&[Command::OfflineMessages.number()]).await;
@@ -298,11 +247,8 @@ async fn read_copy_from_another_device_is_not_redelivered() {
     // While it waits for the response, the client also answers the node's WebSocket ping.
     telephone.ping().await;
     telephone.close().await;
-    let is_durable = async {
-        while device(&cluster, TELEPHONE).await.has_missed_something().await {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let counts = tokio::time::timeout(PATIENCE, is_durable).await.is_ok();
-    assert!(counts, "the receipt is a confirmation");
+    eventually("the pong counts as a confirmation", async || {
+        !device(&cluster, TELEPHONE).await.has_missed_something().await
+    })
+    .await;
 }

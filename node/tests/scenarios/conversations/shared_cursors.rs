@@ -1,34 +1,22 @@
 //! Devices that share a cursor do not get the messages that one of them has confirmed. Other devices do.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "tests stop at the first surprise"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::TestCluster;
-use crate::support::raw::{self, Raw};
-use tim_wire::{Command, Encoding, TimAuth};
+use crate::support::person::of_class;
+use crate::support::raw::Raw;
+use tim_wire::Encoding;
 
 async fn cluster(cursors: &str) -> TestCluster {
-    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
-    cluster.extra = format!("[sessions]\nper_account_max = 10\nper_device_class_max = 10\n{cursors}\n");
-    cluster.run_all().await;
-    cluster
+    let extra = format!("[sessions]\nper_account_max = 10\nper_device_class_max = 10\n{cursors}\n");
+    TestCluster::start_with(3, &["d0", "d1"], &extra).await
 }
 
 /// Logs in as one of Bob's devices, and returns the session and the texts of its offline messages.
 async fn device(cluster: &TestCluster, node: usize, class: i8) -> (Raw, Vec<String>) {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    let auth = TimAuth {
-        termtyp: Some(class),
-        ..raw::auth("bob", "secret")
-    };
-    client.send_struct(Command::Auth, &auth).await;
-    assert!(client.ack(Command::Auth).await.ok);
-    let waited = client.offline().await;
-    let texts = waited.into_iter().filter_map(|message| message.data_string);
-    (client, texts.collect())
+    let mut client = Raw::logged_in(cluster.port(node), &of_class("bob", class)).await;
+    let texts = client.offline_texts().await;
+    (client, texts)
 }
 
 /// Waits until a device class has no offline messages, which shows that its confirmations are durable.
@@ -55,7 +43,7 @@ async fn classes_of_a_set_share_one_cursor() {
     assert_eq!(waited, ["hello"]);
     third.close().await;
     is_durable(&cluster, 3).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let named = async || Raw::messenger(port, "bob", Some("watch"), Encoding::Thrift).await;
     named().await.offline().await;
     let texts: Vec<String> = (0..15).map(|number| number.to_string()).collect();
@@ -81,7 +69,7 @@ async fn classes_of_a_set_share_one_cursor() {
     let (mut tablet, _) = device(&cluster, 0, 2).await;
     alice.say(&bob, "live").await;
     for device in [&mut phone, &mut tablet, &mut other] {
-        assert_eq!(device.message().await.data_string.as_deref(), Some("live"));
+        assert_eq!(device.text().await, "live");
     }
 }
 
@@ -100,7 +88,7 @@ async fn per_account_cursor_covers_all_devices() {
     for class in [0, 1, -4] {
         assert_eq!(device(&cluster, 2, class).await.1, [""; 0], "{class}");
     }
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let named = async || Raw::messenger(port, "bob", Some("watch"), Encoding::Thrift).await;
     let mut watch = named().await;
     assert_eq!(watch.offline().await, []);

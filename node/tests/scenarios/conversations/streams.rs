@@ -2,10 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::raw::Raw;
 use crate::support::stream::{Heard, big_frame, owners, room_with_relay};
-use crate::support::{TestCluster, http};
+use crate::support::{self, TestCluster};
 use bytes::Bytes;
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options, RequestError, Server, StreamForm};
@@ -21,7 +20,7 @@ on_redis!(full_on_redis:
 const SILENCE: Duration = Duration::from_secs(1);
 
 async fn login(cluster: &TestCluster, node: usize, name: &str, encoding: Encoding) -> Raw {
-    let mut raw = Raw::connect(cluster.nodes[node].client_port).await;
+    let mut raw = Raw::connect(cluster.port(node)).await;
     raw.encoding = encoding;
     raw.login(name, "secret").await;
     raw
@@ -142,9 +141,7 @@ async fn invalid_requests_name_their_field() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_rooms_and_closed_subscriptions_are_released() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\nvirtual_room_idle_seconds = 10\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nvirtual_room_idle_seconds = 10\n").await;
     cluster.register(0, "owner").await;
     cluster.register(0, "guest").await;
     let mut owner = cluster.login(0, "owner").await;
@@ -170,9 +167,8 @@ async fn idle_rooms_and_closed_subscriptions_are_released() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[limits]\nstream_bytes_per_session_max = 65536\n".to_owned();
-    cluster.run_all().await;
+    let cluster =
+        TestCluster::start_with(1, &["d0"], "[limits]\nstream_bytes_per_session_max = 65536\n").await;
     let (_, slow_id) = cluster.friends("owner", "slow").await;
     cluster.register(0, "quick").await;
     let mut owner = cluster.login(0, "owner").await;
@@ -196,12 +192,12 @@ async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
     }
     owner.say(&slow_id, "a message").await;
     owner.message().await;
-    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let metrics = cluster.metrics(0).await;
     let dropped = metrics
         .lines()
         .find(|line| line.starts_with("tim_stream_frames_dropped"));
     assert!(dropped.is_some_and(|line| !line.ends_with(" 0")), "{dropped:?}");
-    assert_eq!(slow.message().await.data_string.as_deref(), Some("a message"));
+    assert_eq!(slow.text().await, "a message");
     assert_eq!(slow.big(Command::BigString).await.1, b"hang up");
     let mut last = None;
     while last != Some(count - 1) {
@@ -215,9 +211,8 @@ async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
 #[tokio::test(start_paused = true)]
 async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
     const LENGTH_MAX: usize = 5_000;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!("[limits]\nbig_data_bytes_max = {LENGTH_MAX}\n");
-    cluster.run_all().await;
+    let extra = format!("[limits]\nbig_data_bytes_max = {LENGTH_MAX}\n");
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut one = cluster.login(0, "alice").await;
     let mut other = cluster.login(0, "bob").await;
@@ -240,7 +235,7 @@ async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
 #[tokio::test(start_paused = true)]
 async fn partial_big_data_before_login_closes_the_connection() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
-    let mut stranger = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut stranger = Raw::connect(cluster.port(0)).await;
     stranger.send(Bytes::from_static(b"\x60\0\x01\0\0abcdef")).await;
     assert_eq!(stranger.closed().await, Some(1008));
 }
@@ -356,8 +351,7 @@ impl Streaming {
         self.push_and_check(100).await;
         self.cluster.see_each_other(2).await;
         self.push_and_check(50).await;
-        self.cluster.spawn(1);
-        self.cluster.ready(1).await;
+        self.cluster.run(1).await;
         self.cluster.see_each_other(3).await;
         self.push_and_check(100).await;
     }

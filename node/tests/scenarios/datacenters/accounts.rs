@@ -7,17 +7,18 @@
     reason = "tests stop at the first failure, and a scenario reads best in one piece"
 )]
 
+use crate::support::PATIENCE;
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
 use crate::support::people::to_room;
+use crate::support::person::{by_token, code, password_change};
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
-use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
+use tim_wire::structs::operation;
+use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 use tokio::time::Instant;
 
 const CONFIG: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 20\n\
@@ -26,7 +27,7 @@ const CONFIG: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 2
 /// A deployment with one admin token for all data centres.
 struct Sites {
     all: Deployment,
-    bearer: String,
+    token: String,
 }
 
 impl Sites {
@@ -38,8 +39,7 @@ impl Sites {
             std::fs::write(&file, &lines).unwrap();
             all[site].extra = format!("[admin]\ntokens_file = {file:?}\n{CONFIG}");
         }
-        let bearer = format!("Bearer {token}");
-        Self { all, bearer }
+        Self { all, token }
     }
 
     async fn start(nodes: &[usize]) -> Self {
@@ -49,16 +49,9 @@ impl Sites {
     }
 
     async fn call(&self, site: usize, method: &str, path: &str, body: Value) -> (u16, Value) {
-        let (port, path) = (self.all[site].nodes[0].admin_port, format!("/api/v1{path}"));
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
-        let headers = [("Authorization", self.bearer.as_str())];
-        let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
-        let (code, body) = response.unwrap();
-        (code, serde_json::from_slice(&body).unwrap_or_default())
+        self.all[site]
+            .admin_call(0, &self.token, (method, path), body)
+            .await
     }
 
     async fn change(&self, site: usize, method: &str, path: &str, body: Value) -> Value {
@@ -85,7 +78,7 @@ impl Sites {
     }
 
     async fn register(&self, site: usize, name: &str, password: &str) -> TimAck {
-        let port = self.all[site].nodes[0].client_port;
+        let port = self.all[site].port(0);
         raw::post(
             port,
             Command::Register,
@@ -97,21 +90,14 @@ impl Sites {
 
     /// Logs in at a data centre's last node. Returns the session or the error code.
     async fn authenticate(&self, site: usize, auth: &TimAuth) -> Result<Raw, i32> {
-        let mut client = Raw::connect(self.all[site].nodes.last().unwrap().client_port).await;
-        client.send_struct(Command::Auth, auth).await;
-        match client.login_answer().await.error {
-            None => Ok(client),
-            Some(error) => Err(error.code.unwrap()),
-        }
+        self.all[site]
+            .try_login(self.all[site].nodes.len() - 1, auth)
+            .await
     }
 
     async fn login(&self, site: usize, name: &str, password: &str) -> Result<Raw, i32> {
         self.authenticate(site, &raw::auth(name, password)).await
     }
-}
-
-fn code(ack: &TimAck) -> Option<i32> {
-    ack.error.as_ref().and_then(|error| error.code)
 }
 
 fn is_empty(list: &Value) -> bool {
@@ -177,10 +163,7 @@ async fn one_registration_wins_and_changes_hold_everywhere() {
         .await;
     all_end("a password change", open).await;
     all_refuse(password).await;
-    let with_token = TimAuth {
-        token: Some(Token::Text(token["token"].as_str().unwrap().to_owned())),
-        ..TimAuth::default()
-    };
+    let with_token = by_token(Token::Text(token["token"].as_str().unwrap().to_owned()));
     assert_eq!(sites.authenticate(EAST, &with_token).await.err(), Some(4115));
 
     let open = sessions("new").await;
@@ -262,7 +245,7 @@ async fn unreachable_registrar_stops_only_registrations() {
     sites.login(WEST, "carol", "secret").await.unwrap();
     let mut alice = sites.login(WEST, "alice", "secret").await.unwrap();
     alice.say(&bob, "still here").await;
-    assert_eq!(alice.message().await.data_string.as_deref(), Some("still here"));
+    assert_eq!(alice.text().await, "still here");
 
     // A class that first logged in elsewhere is not new here, so it also gets what the phone has read.
     sites.all[WEST].nothing_waits("bob").await;
@@ -335,14 +318,8 @@ async fn reset_outranks_a_later_change_with_the_stolen_password() {
         .change(EAST, "PUT", &path, json!({"password": "reset"}))
         .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let change = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some("secret".to_owned()),
-        req_str2: Some("stolen".to_owned()),
-        ..TimReq::default()
-    };
-    thief.send_struct(Command::Business, &change).await;
-    assert!(thief.ack(Command::Business).await.ok);
+    let change = password_change(Some("secret"), Some("stolen"));
+    thief.accepted(Command::Business, &change).await;
     sites.all.heal(EAST, WEST);
     assert!(thief.ack(Command::Logout).await.ok);
     sites.all.in_sync().await;
@@ -451,7 +428,7 @@ async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     session
         .send_struct(Command::Message, &to_room(room, operation::NORMAL, "too late"))
         .await;
-    while session.message().await.data_string.as_deref() != Some("too late") {}
+    session.skip_to_text("too late").await;
     sites
         .change(EAST, "DELETE", &format!("/accounts/{alice}"), Value::Null)
         .await;

@@ -1,30 +1,25 @@
 //! Copies of attachments, and the retirement that waits for them.
 
+use crate::support::attachments::content;
 use crate::support::authority::base64_key;
 use crate::support::database::Seaweed;
 use crate::support::datacenters::{Deployment, EAST, WEST};
-use crate::support::federation::users::eventually;
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, http, node_binary, operator, repartition, replace_file};
+use crate::support::repartition::{self, until_phase};
+use crate::support::{TestCluster, eventually, http, node_binary, operator, replace_file};
 use serde_json::Value;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
+use tim_wire::TimMessage;
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::extension::{TimRequest, op};
-use tim_wire::structs::operation::{NORMAL, REVOKE};
-use tim_wire::{Command, TimMessage};
+use tim_wire::structs::operation::NORMAL;
 
 /// A copy of it takes four steps.
 const LARGE: usize = 6_500_000;
-
-fn content(size: usize) -> Vec<u8> {
-    let mut content = (0..=250).collect::<Vec<u8>>().repeat(size / 251 + 1);
-    content.truncate(size);
-    content
-}
 
 struct Sent {
     id: String,
@@ -47,18 +42,8 @@ impl Alice {
     async fn log_in_as(cluster: &TestCluster, name: &str, id: &str) -> Self {
         let mut client = cluster.login(0, name).await;
         client.offline().await;
-        let (id, port) = (id.to_owned(), cluster.nodes[0].client_port);
+        let (id, port) = (id.to_owned(), cluster.port(0));
         Self { id, client, port }
-    }
-
-    async fn submit(&mut self, message: TimMessage) -> Option<i64> {
-        self.client.send_struct(Command::Message, &message).await;
-        loop {
-            let echo = self.client.message().await;
-            if echo.od_type == message.od_type {
-                return echo.mid;
-            }
-        }
     }
 
     async fn send(&mut self, size: usize) -> Sent {
@@ -72,14 +57,12 @@ impl Alice {
         assert_eq!(put.unwrap().0, 201);
         let mut message = TimMessage::direct(self.id.as_str(), NORMAL);
         message.extend = Some([(ATTACHMENT.to_owned(), upload.id.clone())].into());
-        let (id, mid) = (upload.id, self.submit(message).await);
+        let (id, mid) = (upload.id, self.client.echo_of(&message).await.mid);
         Sent { id, mid, size }
     }
 
     async fn revoke(&mut self, file: &Sent) {
-        let mut message = TimMessage::direct(self.id.as_str(), REVOKE);
-        message.mid = file.mid;
-        self.submit(message).await;
+        self.client.revoke(&self.id, file.mid.unwrap()).await;
     }
 
     async fn assert_downloads(&mut self, file: &Sent) {
@@ -107,16 +90,6 @@ fn damage_first_byte(path: &Path) {
     file.write_all_at(&[!byte[0]], 0).unwrap();
 }
 
-async fn until_files(cluster: &TestCluster, count: usize) {
-    let what = format!("{count} complete files and no parts");
-    eventually(&what, async || cluster.attachment_counts() == (count, 0)).await;
-}
-
-/// Waits until a copy has saved its first part.
-async fn until_copying(cluster: &TestCluster) {
-    eventually("a copy is under way", async || cluster.attachment_counts().1 >= 2).await;
-}
-
 async fn until_west_reports(sites: &Deployment, missing: u64, texts: &[&str]) {
     let fits = |east: &Value| {
         let message = east["cause"]["message"].as_str().unwrap_or_default();
@@ -138,20 +111,20 @@ async fn copies_continue_after_a_crash_and_are_erased_with_their_message() {
     sites.delay(EAST, WEST, Duration::from_millis(100));
 
     let large = alice.send(LARGE).await;
-    until_copying(&sites[WEST]).await;
+    sites[WEST].until_copying().await;
     sites.kill(WEST);
     assert_eq!(sites[WEST].attachment_counts().0, 0);
     // A copy that started over would fail.
     damage_first_byte(&sites[EAST].attachment_file(&large.id));
     let small = alice.send(10).await;
     sites.run(WEST).await;
-    until_files(&sites[WEST], 2).await;
+    sites[WEST].until_files(2).await;
 
     let revoked = alice.send(LARGE).await;
-    until_copying(&sites[WEST]).await;
+    sites[WEST].until_copying().await;
     alice.revoke(&revoked).await;
     for site in [EAST, WEST] {
-        until_files(&sites[site], 2).await;
+        sites[site].until_files(2).await;
     }
 
     sites.in_sync().await;
@@ -160,9 +133,9 @@ async fn copies_continue_after_a_crash_and_are_erased_with_their_message() {
     alice.assert_downloads(&large).await;
     alice.assert_downloads(&small).await;
     alice.revoke(&large).await;
-    until_files(&sites[WEST], 1).await;
+    sites[WEST].until_files(1).await;
     sites.run(EAST).await;
-    until_files(&sites[EAST], 1).await;
+    sites[EAST].until_files(1).await;
 }
 
 /// East has sent one file before it had a peer, and one since. West has not run yet.
@@ -203,7 +176,7 @@ async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_
     let [east, west] = [(); 2].map(|()| TestCluster::prepare(2, &["d0", "d2"]).with_attachments(""));
     let (mut sites, alice, earlier) = Box::pin(before_west_joins(east, west)).await;
     sites.run_all().await;
-    until_files(&sites[WEST], 2).await;
+    sites[WEST].until_files(2).await;
 
     // A conversation's home copies its files. Only one of the two nodes also compares the lists.
     let (mut was_killed, mut senders) = ([false; 2], Vec::new());
@@ -216,7 +189,7 @@ async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_
         let mut sender = Alice::log_in_as(&sites[EAST], &name, &id).await;
         sites.delay(EAST, WEST, Duration::from_millis(50));
         let file = sender.send(LARGE).await;
-        until_copying(&sites[WEST]).await;
+        sites[WEST].until_copying().await;
         let node = copying_node(&sites[WEST]).await;
         if !std::mem::replace(&mut was_killed[node], true) {
             sites[WEST].kill(node);
@@ -226,7 +199,7 @@ async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_
         }
         sites.heal(EAST, WEST);
         senders.push((name, id, file));
-        until_files(&sites[WEST], 2 + senders.len()).await;
+        sites[WEST].until_files(2 + senders.len()).await;
         sites.run_all().await;
     }
 
@@ -253,30 +226,23 @@ async fn send_during_split(sites: &Deployment, alice: &mut Alice) -> Sent {
         ..Default::default()
     };
     assert_eq!(repartition::start(&mut control, split).await, None);
-    repartition::until(&mut control, id, |split| {
-        split.phase() == RepartitionPhase::ReadyToCutOver
-    })
-    .await;
+    until_phase(&mut control, id, RepartitionPhase::ReadyToCutOver).await;
     let file = alice.send(LARGE).await;
-    until_copying(&sites[WEST]).await;
+    sites[WEST].until_copying().await;
     let approval = UpdateRepartitionRequest {
         operation_id: id.to_owned(),
         approved: true,
         ..Default::default()
     };
     control.update_repartition(approval).await.unwrap();
-    repartition::until(&mut control, id, |split| {
-        split.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, id, RepartitionPhase::Succeeded).await;
     file
 }
 
 async fn until_storage_key(cluster: &TestCluster, stage: &str) {
-    let fits = |_, body: &str| {
-        serde_json::from_str::<Value>(body).is_ok_and(|status| status["storageKey"][stage] == 2)
-    };
-    cluster.until(0, "/status", stage, fits).await;
+    cluster
+        .until_status(0, stage, |status| status["storageKey"][stage] == 2)
+        .await;
 }
 
 /// Backs up west, deletes its databases and files, and restores it.
@@ -321,16 +287,16 @@ async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     until_storage_key(&sites[WEST], "completed").await;
     assert_eq!(sites[WEST].attachment_counts().0, 0, "the copy is unfinished");
     sites.delay(EAST, WEST, Duration::from_millis(50));
-    until_files(&sites[WEST], 1).await;
+    sites[WEST].until_files(1).await;
 
     // A backup has the record of an unfinished copy, but not its parts.
     let unfinished = Alice::log_in(&sites[EAST], &id).await.send(LARGE).await;
-    until_copying(&sites[WEST]).await;
+    sites[WEST].until_copying().await;
     restore_west(&mut sites);
     assert_eq!(sites[WEST].attachment_counts(), (1, 0));
     sites.heal(EAST, WEST);
     sites.run(WEST).await;
-    until_files(&sites[WEST], 2).await;
+    sites[WEST].until_files(2).await;
 
     sites.in_sync().await;
     sites.kill(EAST);
@@ -338,7 +304,7 @@ async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     for (file, remaining) in [(moved, 1), (unfinished, 0)] {
         alice.assert_downloads(&file).await;
         alice.revoke(&file).await;
-        until_files(&sites[WEST], remaining).await;
+        sites[WEST].until_files(remaining).await;
     }
 }
 
@@ -374,8 +340,9 @@ async fn full_retirement_waits_for_a_message_that_is_owed_but_not_for_expired_on
     let expired = alice.send(30).await;
     let has_copy = async || sites[WEST].attachment_file(&expired.id).exists();
     eventually("the file is copied", has_copy).await;
-    alice.submit(TimMessage::direct(alice.id.as_str(), NORMAL)).await;
-    until_files(&sites[WEST], 0).await;
+    let message = TimMessage::direct(alice.id.as_str(), NORMAL);
+    alice.client.echo_of(&message).await;
+    sites[WEST].until_files(0).await;
 
     sites.cut_calls(EAST, WEST);
     let owed = alice.send(40).await;
@@ -427,7 +394,7 @@ async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
         .await
         .assert_downloads(&kept)
         .await;
-    until_files(&sites[WEST], 1).await;
+    sites[WEST].until_files(1).await;
 }
 
 #[tokio::test(start_paused = true)]

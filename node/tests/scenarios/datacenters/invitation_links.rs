@@ -8,9 +8,8 @@ use crate::support::raw::{Raw, register};
 use crate::support::{PATIENCE, replace_file};
 use serde_json::Value;
 use std::time::Duration;
+use tim_wire::Encoding;
 use tim_wire::extension::{TimRequest, op};
-use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, TimReq};
 use tokio::time::{Instant, sleep};
 
 #[tokio::test(start_paused = true)]
@@ -24,19 +23,12 @@ async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
     sites[EAST].until(0, "/status", "the rotation", is_rotated).await;
 
     let log_in = async |site: usize, name: &str| {
-        let port = sites[site].nodes[0].client_port;
+        let port = sites[site].port(0);
         register(port, name, "secret").await;
         Raw::messenger(port, name, None, Encoding::Json).await
     };
     let (mut alice, mut bob) = (log_in(EAST, "alice").await, log_in(WEST, "bob").await);
-    let new_room = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("plans".to_owned()),
-        req_int: Some(PRIVATE),
-        ..TimReq::default()
-    };
-    alice.send_struct(Command::Business, &new_room).await;
-    let room = alice.ack(Command::Business).await.n.unwrap();
+    let room = alice.new_room(PRIVATE, &[]).await;
     let create = TimRequest {
         seconds: Some(3_600),
         ..in_room(op::CREATE_LINK, &room)

@@ -4,7 +4,7 @@ use crate::support::administered::make_token;
 use crate::support::authority::base64_key;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
-use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
+use crate::support::{PATIENCE, TestCluster, eventually, http, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::DataCenterNumber;
@@ -125,12 +125,10 @@ async fn lost_data_centre_is_retired_for_good() {
     sites.retire(EAST);
     sites.until_peer(WEST, EAST, "Retired").await;
     sites.until_peer(NORTH, EAST, "Retired").await;
-    let dropped = async {
-        while owed_rows(&sites[WEST], EAST).await > 0 {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, dropped).await.unwrap();
+    eventually("nothing is owed to east", async || {
+        owed_rows(&sites[WEST], EAST).await == 0
+    })
+    .await;
     // West is the registrar now.
     sites.in_sync().await;
     sites[NORTH].register(0, "carol").await;

@@ -3,36 +3,18 @@
 use crate::support::database::Kind;
 use crate::support::datacenters::{Backup, Deployment, EAST, NORTH, WEST};
 use crate::support::load::Pair;
+use crate::support::person::{self, DIRECT_HISTORY, ROOM_HISTORY};
 use crate::support::raw::{Raw, auth};
-use crate::support::{CLUSTER, PATIENCE, TestCluster, http};
+use crate::support::{CLUSTER, TestCluster, eventually, http};
 use std::path::Path;
 use std::process::Command as Process;
 use std::time::Duration;
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_wire::frame::empty_client_frame;
 use tim_wire::structs::business;
-use tim_wire::{Command, TimAuth, TimMessage, TimNodes, TimReq, WireStruct};
-use tokio::time::Instant;
+use tim_wire::{TimAuth, TimMessage};
 
 /// Texts with their `mid`s.
 type Texts = Vec<(i64, String)>;
-
-const DIRECT: i32 = 1;
-const ROOM: i32 = 2;
-
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-async fn try_login(cluster: &TestCluster, auth: &TimAuth) -> Option<Raw> {
-    let mut session = Raw::connect(cluster.nodes[0].client_port).await;
-    session.send_struct(Command::Auth, auth).await;
-    session.login_answer().await.ok.then_some(session)
-}
 
 fn texts(messages: Vec<TimMessage>) -> Texts {
     let chat = messages.into_iter().filter(|message| message.bn_type.is_none());
@@ -46,13 +28,7 @@ fn texts(messages: Vec<TimMessage>) -> Texts {
 async fn history(session: &mut Raw, kind: i32, with: &str) -> Texts {
     let mut all = Texts::new();
     loop {
-        let request = TimReq {
-            rtype: Some(kind),
-            node: Some(with.to_owned()),
-            req_int: Some(all.first().map_or(0, |(mid, _)| *mid)),
-            req_int2: Some(200),
-            ..TimReq::default()
-        };
+        let request = person::history(kind, with, all.first().map_or(0, |(mid, _)| *mid), 200);
         let known = all.len();
         all.extend(texts(session.pull(&request).await));
         all.sort();
@@ -66,46 +42,15 @@ async fn history(session: &mut Raw, kind: i32, with: &str) -> Texts {
 /// Sends a text and returns it with the `mid` of its echo.
 async fn send(session: &mut Raw, to: &str, text: &str) -> (i64, String) {
     session.say(to, text).await;
-    loop {
-        let echo = session.message().await;
-        if echo.data_string.as_deref() == Some(text) {
-            return (echo.mid.unwrap(), text.to_owned());
-        }
-    }
+    (session.skip_to_text(text).await.mid.unwrap(), text.to_owned())
 }
 
 /// Makes two registered accounts friends. Each is given as its name and ID.
 async fn befriend(cluster: &TestCluster, one: (&str, &str), other: (&str, &str)) {
     let (mut first, mut second) = (cluster.login(0, one.0).await, cluster.login(0, other.0).await);
-    first.add_friend(other.1).await;
-    second.notice(4).await;
-    second.add_friend(one.1).await;
-    for mut session in [first, second] {
-        session.notice(5).await;
-        session.close().await;
-    }
-}
-
-async fn count_friends(session: &mut Raw) -> usize {
-    let request = TimReq {
-        rtype: Some(business::ROSTER),
-        ..TimReq::default()
-    };
-    session.send_struct(Command::Business, &request).await;
-    // An empty roster gets no response.
-    session
-        .send(empty_client_frame(Command::Ping, session.encoding))
-        .await;
-    let answers = [Some(Command::Nodes), Some(Command::Ping)];
-    let frame = session
-        .frame_where(|frame| answers.contains(&frame.command()))
-        .await;
-    if frame.command() == Some(Command::Ping) {
-        return 0;
-    }
-    session.frame(Command::Ping).await;
-    let nodes = TimNodes::decode_payload(&frame.payload, session.encoding).unwrap();
-    nodes.nodelist.unwrap_or_default().len()
+    person::befriend((&mut first, one.1), (&mut second, other.1)).await;
+    first.close().await;
+    second.close().await;
 }
 
 /// The databases that the first release wrote; see `e2e/fixtures`.
@@ -171,11 +116,11 @@ impl Released {
     async fn histories(&self, cluster: &TestCluster) -> Vec<Texts> {
         let mut histories = Vec::new();
         for (name, kind, with) in [
-            ("alice", DIRECT, "bob"),
-            ("alice", ROOM, "room"),
-            ("carol", DIRECT, "dave"),
+            ("alice", DIRECT_HISTORY, "bob"),
+            ("alice", ROOM_HISTORY, "room"),
+            ("carol", DIRECT_HISTORY, "dave"),
         ] {
-            let mut session = try_login(cluster, &Self::auth(name)).await.unwrap();
+            let mut session = cluster.try_login(0, &Self::auth(name)).await.unwrap();
             histories.push(history(&mut session, kind, &self.fact(with)).await);
             session.close().await;
         }
@@ -215,25 +160,30 @@ async fn released_cluster_gains_a_data_center_under_load() {
     let west = &deployment[WEST];
     assert_eq!(released.histories(west).await, before);
     for (sender, (receiver, count)) in [("sender0", old), ("sender1", new)] {
-        let sent = history(&mut deployment[EAST].login(0, sender).await, DIRECT, &receiver).await;
+        let sent = history(
+            &mut deployment[EAST].login(0, sender).await,
+            DIRECT_HISTORY,
+            &receiver,
+        )
+        .await;
         assert_eq!(sent.len(), count);
         let mut session = west.login(0, sender).await;
         eventually(sender, async || {
-            history(&mut session, DIRECT, &receiver).await == sent
+            history(&mut session, DIRECT_HISTORY, &receiver).await == sent
         })
         .await;
     }
-    let mut bob = try_login(west, &Released::auth("bob")).await.unwrap();
+    let mut bob = west.try_login(0, &Released::auth("bob")).await.unwrap();
     let missed = texts(bob.offline().await);
     let missed_texts: Vec<&str> = missed.iter().map(|(_, text)| text.as_str()).collect();
     assert_eq!(missed_texts, ["maintenance tonight", "undelivered"]);
     assert_eq!(missed.last(), before[0].last());
     assert!(
-        try_login(west, &Released::auth("mallory")).await.is_none(),
+        west.try_login(0, &Released::auth("mallory")).await.is_err(),
         "blocked"
     );
     assert!(
-        try_login(west, &Released::auth("erin")).await.is_none(),
+        west.try_login(0, &Released::auth("erin")).await.is_err(),
         "deleted"
     );
 
@@ -245,27 +195,15 @@ async fn released_cluster_gains_a_data_center_under_load() {
 /// Whether a data centre has everything that [`backup_is_restored`] wrote after the backup.
 async fn is_refilled(cluster: &TestCluster, chats: &[(String, Texts)]) -> bool {
     let mut alice = cluster.login(0, "alice").await;
-    let mut holds = count_friends(&mut alice).await == chats.len();
+    let mut holds = alice.list(business::ROSTER, "").await.len() == chats.len();
     for (with, sent) in chats {
-        holds = holds && history(&mut alice, DIRECT, with).await == *sent;
+        holds = holds && history(&mut alice, DIRECT_HISTORY, with).await == *sent;
     }
     alice.close().await;
     holds
-        && try_login(cluster, &auth("carol", "secret")).await.is_some()
-        && try_login(cluster, &auth("bob", "changed")).await.is_some()
-        && try_login(cluster, &auth("bob", "secret")).await.is_none()
-}
-
-async fn change_password(cluster: &TestCluster, name: &str) {
-    let change = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some("secret".to_owned()),
-        req_str2: Some("changed".to_owned()),
-        ..TimReq::default()
-    };
-    let mut session = cluster.login(0, name).await;
-    session.send_struct(Command::Business, &change).await;
-    assert!(session.ack(Command::Business).await.ok);
+        && cluster.try_login(0, &auth("carol", "secret")).await.is_ok()
+        && cluster.try_login(0, &auth("bob", "changed")).await.is_ok()
+        && cluster.try_login(0, &auth("bob", "secret")).await.is_err()
 }
 
 async fn backup_is_restored(engine: Option<Kind>) {
@@ -277,13 +215,14 @@ async fn backup_is_restored(engine: Option<Kind>) {
     let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
     let mut with_bob = vec![send(&mut deployment[EAST].login(0, "alice").await, &bob, "before").await];
     eventually("west has the chat", async || {
-        let Some(mut alice) = try_login(&deployment[WEST], &auth("alice", "secret")).await else {
+        let Ok(mut alice) = deployment[WEST].try_login(0, &auth("alice", "secret")).await else {
             return false;
         };
-        history(&mut alice, DIRECT, &bob).await == with_bob
-            && try_login(&deployment[WEST], &auth("bob", "secret"))
+        history(&mut alice, DIRECT_HISTORY, &bob).await == with_bob
+            && deployment[WEST]
+                .try_login(0, &auth("bob", "secret"))
                 .await
-                .is_some()
+                .is_ok()
     })
     .await;
     let backup = deployment.backup(WEST);
@@ -294,7 +233,11 @@ async fn backup_is_restored(engine: Option<Kind>) {
     let carol = deployment[WEST].register(0, "carol").await;
     befriend(&deployment[WEST], ("alice", &alice), ("carol", &carol)).await;
     let with_carol = vec![send(&mut deployment[WEST].login(0, "alice").await, &carol, "new").await];
-    change_password(&deployment[WEST], "bob").await;
+    deployment[WEST]
+        .login(0, "bob")
+        .await
+        .change_password("secret", "changed")
+        .await;
     with_bob.sort();
     let chats = [(bob, with_bob), (carol, with_carol)];
     for site in [EAST, WEST] {
@@ -311,9 +254,10 @@ async fn backup_is_restored(engine: Option<Kind>) {
     deployment.restore(WEST, &backup);
     deployment.run(WEST).await;
     assert!(
-        try_login(&deployment[WEST], &auth("bob", "secret"))
+        deployment[WEST]
+            .try_login(0, &auth("bob", "secret"))
             .await
-            .is_some()
+            .is_ok()
     );
     deployment.reconnect(WEST);
     eventually("refilled", async || is_refilled(&deployment[WEST], &chats).await).await;
@@ -325,8 +269,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
     deployment.raise_resync(WEST);
     deployment.spawn(WEST);
     let west = &deployment[WEST];
-    west.until(0, "/status", "syncing", |_, body| body.contains("Syncing"))
-        .await;
+    west.until_text(0, "/status", "Syncing").await;
     deployment.until_peer(WEST, EAST, "Unreachable").await;
     assert_eq!(
         http::get(west.nodes[0].admin_port, "/readyz").await.unwrap().0,
@@ -335,7 +278,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
     // The delay makes a data centre that is ready too early miss the changes.
     deployment.delay(EAST, WEST, Duration::from_millis(100));
     deployment.ready(WEST).await;
-    assert!(try_login(west, &auth("bob", "secret")).await.is_none());
+    assert!(west.try_login(0, &auth("bob", "secret")).await.is_err());
     assert!(is_refilled(west, &chats).await);
 }
 
@@ -361,7 +304,7 @@ async fn full_sweep_returns_cursors_to_a_restored_data_center() {
     for (name, peer) in [("alice", &bob), ("bob", &alice)] {
         let mut session = deployment[WEST].login(0, name).await;
         assert_eq!(texts(session.offline().await), [], "{name}");
-        assert_eq!(history(&mut session, DIRECT, peer).await.len(), 2);
+        assert_eq!(history(&mut session, DIRECT_HISTORY, peer).await.len(), 2);
     }
 }
 
@@ -412,9 +355,10 @@ async fn list_is_refilled_when_only_its_database_loses_commits() {
         (&name, friend.as_str()),
     )
     .await;
-    let has_friend = async |cluster: &TestCluster| match try_login(cluster, &auth("alice", "secret")).await {
-        Some(mut session) => count_friends(&mut session).await == 1,
-        None => false,
+    let has_friend = async |cluster: &TestCluster| match cluster.try_login(0, &auth("alice", "secret")).await
+    {
+        Ok(mut session) => session.list(business::ROSTER, "").await.len() == 1,
+        Err(_) => false,
     };
     eventually("replicated", async || has_friend(&deployment[EAST]).await).await;
     deployment.in_sync().await;

@@ -6,154 +6,51 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
 use crate::support::load::{self, Pair};
 use crate::support::people::{OPEN, to_room};
+use crate::support::person::{DIRECT_HISTORY, Person, ROOM_HISTORY, direct};
 use crate::support::raw::Raw;
-use crate::support::repartition::{self, await_control_group};
-use crate::support::{PATIENCE, TestCluster, http, operator};
+use crate::support::repartition::{self, await_control_group, split_request, until_phase};
+use crate::support::{TestCluster, eventually, operator};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, MessageKey, Version};
 use tim_core::placement;
 use tim_peer::envelope::Envelope;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_store::replication::Topology;
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, WireStruct};
-use tokio::time::Instant;
+use tim_wire::{Command, Tid, TimMessage};
 
-/// `rtype` of a history request.
-const DIRECT: i32 = 1;
-const ROOM: i32 = 2;
-
-/// A logged-in client.
-struct User {
-    id: String,
-    raw: Raw,
+async fn new_user(deployment: &Deployment, site: usize, name: &str) -> Person {
+    // Both the registrar, east, and the requesting data centre store the account before the response.
+    let id = deployment[site.max(WEST)].register(0, name).await;
+    deployment[site].person_with_id(0, name, &id).await
 }
 
-impl User {
-    async fn new(deployment: &Deployment, site: usize, name: &str) -> Self {
-        // Both the registrar, east, and the requesting data centre store the account before the response.
-        let id = deployment[site.max(WEST)].register(0, name).await;
-        let raw = deployment[site].login(0, name).await;
-        Self { id, raw }
-    }
+/// Revokes or burns a message.
+async fn erase(client: &mut Raw, to: &str, kind: i8, mid: Option<i64>) {
+    client
+        .send_struct(Command::Message, &direct(to, kind, mid, ""))
+        .await;
+    let command = if kind == operation::BURN {
+        Command::BurnMessage
+    } else {
+        Command::RevokeMessage
+    };
+    let ack = client.ack(command).await;
+    assert!(ack.ok, "{ack:?}");
+}
 
-    async fn at(cluster: &TestCluster, name: &str, id: &str) -> Self {
-        let (id, raw) = (id.to_owned(), cluster.login(0, name).await);
-        Self { id, raw }
-    }
+/// Creates a room, and waits until `other` is notified of its membership.
+async fn room_with(founder: &mut Raw, other: &mut Person) -> String {
+    let room = founder.new_room(OPEN, &[&other.id]).await;
+    other.notice(business::PULL_ROOM).await;
+    room
+}
 
-    async fn befriend(&mut self, other: &mut Self) {
-        self.raw.add_friend(&other.id).await;
-        other.raw.notice(business::ADD_ROSTER).await;
-        other.raw.add_friend(&self.id).await;
-        self.raw.notice(business::FRIEND).await;
-        other.raw.notice(business::FRIEND).await;
-    }
-
-    /// Skips messages up to the one with this text.
-    async fn receives(&mut self, text: &str) -> TimMessage {
-        loop {
-            let message = self.raw.message().await;
-            if message.data_string.as_deref() == Some(text) {
-                return message;
-            }
-        }
-    }
-
-    /// Returns the echo.
-    async fn send(&mut self, to: &str, text: &str) -> TimMessage {
-        self.raw.say(to, text).await;
-        self.receives(text).await
-    }
-
-    async fn send_to_room(&mut self, room: &str, text: &str) {
-        let message = to_room(room, operation::NORMAL, text);
-        self.raw.send_struct(Command::Message, &message).await;
-        self.receives(text).await;
-    }
-
-    /// Revokes or burns a message.
-    async fn erase(&mut self, to: &str, kind: i8, mid: Option<i64>) {
-        let mut message = TimMessage::direct(to, kind);
-        message.mid = mid;
-        self.raw.send_struct(Command::Message, &message).await;
-        let command = if kind == operation::BURN {
-            Command::BurnMessage
-        } else {
-            Command::RevokeMessage
-        };
-        let ack = self.raw.ack(command).await;
-        assert!(ack.ok, "{ack:?}");
-    }
-
-    /// Skips messages up to a revoke or burn, and returns the `mid` that it erases.
-    async fn receives_erasure(&mut self, kind: i8) -> Option<i64> {
-        loop {
-            let message = self.raw.message().await;
-            if message.od_type == kind {
-                return message.mid;
-            }
-        }
-    }
-
-    async fn request(&mut self, rtype: i32, node: &str, node2: Option<&str>) {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: Some(node.to_owned()),
-            node2: node2.map(str::to_owned),
-            req_int: Some(OPEN),
-            ..TimReq::default()
-        };
-        self.raw.send_struct(Command::Business, &request).await;
-    }
-
-    /// Runs an operation that is acknowledged, and returns the room or account in the acknowledgement.
-    async fn perform(&mut self, rtype: i32, node: &str, node2: Option<&str>) -> String {
-        self.request(rtype, node, node2).await;
-        loop {
-            let ack = self.raw.ack(Command::Business).await;
-            assert!(ack.ok, "{ack:?}");
-            if ack.t == Some(rtype.into()) {
-                return ack.n.unwrap();
-            }
-        }
-    }
-
-    /// Creates a room with `other` in it.
-    async fn room_with(&mut self, other: &mut Self) -> String {
-        let room = self.perform(business::NEW_ROOM, "topic", None).await;
-        self.request(business::PULL_ROOM, &room, Some(&other.id)).await;
-        other.raw.notice(business::PULL_ROOM).await;
-        room
-    }
-
-    /// Returns a list that is not empty.
-    async fn list(&mut self, rtype: i32, node: &str) -> Vec<String> {
-        self.request(rtype, node, None).await;
-        let frame = self.raw.frame(Command::Nodes).await;
-        let nodes = TimNodes::decode_payload(&frame.payload, self.raw.encoding).unwrap();
-        nodes.nodelist.unwrap()
-    }
-
-    /// Returns the newest messages, oldest first.
-    async fn history(&mut self, rtype: i32, node: &str) -> Vec<TimMessage> {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: Some(node.to_owned()),
-            req_int: Some(0),
-            req_int2: Some(50),
-            ..TimReq::default()
-        };
-        self.raw.pull(&request).await.into_iter().rev().collect()
-    }
-
-    /// Returns the code with which a message is refused.
-    async fn refused(&mut self, message: &TimMessage) -> i32 {
-        self.raw.send_struct(Command::Message, message).await;
-        self.raw.ack(Command::Message).await.error.unwrap().code.unwrap()
-    }
+/// Returns the newest messages, oldest first.
+async fn oldest_first(client: &mut Raw, rtype: i32, of: &str) -> Vec<TimMessage> {
+    client.newest(rtype, of, 50).await.into_iter().rev().collect()
 }
 
 fn texts(messages: &[TimMessage]) -> Vec<&str> {
@@ -171,17 +68,9 @@ fn identities(messages: &[TimMessage]) -> Vec<[Option<i64>; 3]> {
         .collect()
 }
 
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// Returns the sum of a metric's series on the first node.
 async fn metric(cluster: &TestCluster, name: &str) -> f64 {
-    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let metrics = cluster.metrics(0).await;
     let series = metrics
         .lines()
         .filter(|line| line.split(['{', ' ']).next() == Some(name));
@@ -202,42 +91,53 @@ async fn start_on(engine: Option<Kind>, mut deployment: Deployment) -> Deploymen
 #[tokio::test(start_paused = true)]
 async fn clients_in_different_data_centres_chat_and_move() {
     let deployment = Deployment::start(&[1, 1]).await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
     let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
     alice.befriend(&mut bob).await;
     assert_eq!(bob.list(business::ROSTER, "").await, [alice_id.as_str()]);
-    let echo = alice.send(&bob_id, "revoked").await;
+    let echo = alice.send_text(&bob_id, "revoked").await;
     assert_eq!(
-        identities(&[bob.receives("revoked").await]),
+        identities(&[bob.skip_to_text("revoked").await]),
         identities(std::slice::from_ref(&echo))
     );
-    alice.erase(&bob_id, operation::REVOKE, echo.mid).await;
-    assert_eq!(bob.receives_erasure(operation::REVOKE).await, echo.mid);
-    alice.send(&bob_id, "burnt").await;
-    let burnt = bob.receives("burnt").await.mid;
-    bob.erase(&alice_id, operation::BURN, burnt).await;
-    assert_eq!(alice.receives_erasure(operation::BURN).await, burnt);
-    assert_eq!(alice.history(DIRECT, &bob_id).await, []);
-    assert_eq!(bob.history(DIRECT, &alice_id).await, []);
+    erase(&mut alice, &bob_id, operation::REVOKE, echo.mid).await;
+    assert_eq!(
+        bob.skip_to(|message| message.od_type == operation::REVOKE)
+            .await
+            .mid,
+        echo.mid
+    );
+    alice.send_text(&bob_id, "burnt").await;
+    let burnt = bob.skip_to_text("burnt").await.mid;
+    erase(&mut bob, &alice_id, operation::BURN, burnt).await;
+    assert_eq!(
+        alice
+            .skip_to(|message| message.od_type == operation::BURN)
+            .await
+            .mid,
+        burnt
+    );
+    assert_eq!(oldest_first(&mut alice, DIRECT_HISTORY, &bob_id).await, []);
+    assert_eq!(oldest_first(&mut bob, DIRECT_HISTORY, &alice_id).await, []);
 
-    let room = alice.room_with(&mut bob).await;
+    let room = room_with(&mut alice, &mut bob).await;
     assert_eq!(bob.list(business::USER_ROOMS, "").await, [room.as_str()]);
-    bob.send_to_room(&room, "in the room").await;
-    alice.receives("in the room").await;
-    bob.raw.offline().await;
+    bob.send_text_in(&room, "in the room").await;
+    alice.skip_to_text("in the room").await;
+    bob.offline().await;
     bob.raw.close().await;
 
     // Bob confirms only in the west.
-    alice.send(&bob_id, "offline").await;
-    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
+    alice.send_text(&bob_id, "offline").await;
+    let mut bob = deployment[WEST].person_with_id(0, "bob", &bob_id).await;
     eventually("the message arrives", async || {
-        texts(&bob.history(DIRECT, &alice_id).await) == ["offline"]
+        texts(&oldest_first(&mut bob, DIRECT_HISTORY, &alice_id).await) == ["offline"]
     })
     .await;
     bob.raw.close().await;
-    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
-    assert!(texts(&bob.raw.offline().await).contains(&"offline"));
+    let mut bob = deployment[WEST].person_with_id(0, "bob", &bob_id).await;
+    assert!(texts(&bob.offline().await).contains(&"offline"));
     bob.raw.close().await;
     eventually("the cursors arrive", async || {
         let mut bob = deployment[EAST].login(0, "bob").await;
@@ -246,17 +146,17 @@ async fn clients_in_different_data_centres_chat_and_move() {
         !has_missed
     })
     .await;
-    alice.send(&bob_id, "after the move").await;
-    let mut bob = User::at(&deployment[EAST], "bob", &bob_id).await;
-    assert_eq!(texts(&bob.raw.offline().await), ["after the move"]);
+    alice.send_text(&bob_id, "after the move").await;
+    let mut bob = deployment[EAST].person_with_id(0, "bob", &bob_id).await;
+    assert_eq!(texts(&bob.offline().await), ["after the move"]);
     bob.raw.close().await;
 
     // The message is still in flight when Bob logs in and requests his offline messages.
     deployment.delay(EAST, WEST, Duration::from_millis(200));
-    alice.send(&bob_id, "in transit").await;
-    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
-    if !texts(&bob.raw.offline().await).contains(&"in transit") {
-        bob.receives("in transit").await;
+    alice.send_text(&bob_id, "in transit").await;
+    let mut bob = deployment[WEST].person_with_id(0, "bob", &bob_id).await;
+    if !texts(&bob.offline().await).contains(&"in transit") {
+        bob.skip_to_text("in transit").await;
     }
     assert!(metric(&deployment[EAST], "tim_border_events_sent_total").await >= 9.0);
     assert!(metric(&deployment[WEST], "tim_border_event_delay_seconds_count").await >= 8.0);
@@ -278,8 +178,8 @@ async fn one_trace_follows_a_message_across_data_centres() {
         deployment[site].telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     }
     deployment.run_all().await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
     alice.befriend(&mut bob).await;
     // Only one of the two nodes is the gateway.
     for node in [0, 1] {
@@ -295,8 +195,8 @@ async fn one_trace_follows_a_message_across_data_centres() {
                 && spans.iter().any(is_delivery)
         };
         eventually("a complete trace", async || {
-            alice.send(&bob.id, "traced").await;
-            bob.receives("traced").await;
+            alice.send_text(&bob.id, "traced").await;
+            bob.skip_to_text("traced").await;
             let spans = collector.spans();
             spans.iter().any(|span| is_complete(&spans, span))
         })
@@ -309,14 +209,14 @@ async fn wrong_clock_dates_no_message_in_the_future() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     deployment[WEST].nodes[0].clock_offset = Duration::from_hours(24);
     deployment.run_all().await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
     alice.befriend(&mut bob).await;
     for step in [0, -86_400, 86_400] {
         deployment[WEST].nodes[0]
             .clock_step
             .store(step, std::sync::atomic::Ordering::Relaxed);
-        let echo = bob.send(&alice.id, "text").await;
+        let echo = bob.send_text(&alice.id, "text").await;
         let error_ns = echo
             .timestamp
             .unwrap()
@@ -331,54 +231,54 @@ async fn wrong_clock_dates_no_message_in_the_future() {
 #[tokio::test(start_paused = true)]
 async fn question_is_relayed_before_its_answer_around_a_cut_link() {
     let deployment = Deployment::start(&[1, 1, 1]).await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
-    let mut carol = User::new(&deployment, NORTH, "carol").await;
-    let room = alice.room_with(&mut bob).await;
-    alice.request(business::PULL_ROOM, &room, Some(&carol.id)).await;
-    carol.raw.notice(business::PULL_ROOM).await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
+    let mut carol = new_user(&deployment, NORTH, "carol").await;
+    let room = room_with(&mut alice, &mut bob).await;
+    alice.performs(business::PULL_ROOM, &room, Some(&carol.id)).await;
+    carol.notice(business::PULL_ROOM).await;
     deployment.cut(EAST, NORTH);
-    alice.send_to_room(&room, "question").await;
-    bob.receives("question").await;
-    bob.send_to_room(&room, "answer").await;
-    let shown = [carol.raw.message().await, carol.raw.message().await];
+    alice.send_text_in(&room, "question").await;
+    bob.skip_to_text("question").await;
+    bob.send_text_in(&room, "answer").await;
+    let shown = [carol.message().await, carol.message().await];
     assert_eq!(texts(&shown), ["question", "answer"]);
     // Nothing from the west depends on this one.
-    carol.send_to_room(&room, "thanks").await;
-    alice.receives("thanks").await;
+    carol.send_text_in(&room, "thanks").await;
+    alice.skip_to_text("thanks").await;
 }
 
 async fn both_sides_of_a_cut_merge(engine: Option<Kind>) {
     let deployment = start_on(engine, Deployment::prepare(&[1, 1])).await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
-    let mut carol = User::new(&deployment, WEST, "carol").await;
-    let mut dave = User::new(&deployment, WEST, "dave").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
+    let mut carol = new_user(&deployment, WEST, "carol").await;
+    let mut dave = new_user(&deployment, WEST, "dave").await;
     let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
     alice.befriend(&mut bob).await;
     alice.befriend(&mut dave).await;
-    let room = alice.room_with(&mut dave).await;
+    let room = room_with(&mut alice, &mut dave).await;
 
     deployment.cut(EAST, WEST);
-    let from_east = alice.send(&bob_id, "east").await.mid;
-    bob.send(&alice_id, "west").await;
-    let secret = alice.send(&bob_id, "secret").await.mid;
-    alice.erase(&bob_id, operation::REVOKE, secret).await;
+    let from_east = alice.send_text(&bob_id, "east").await.mid;
+    bob.send_text(&alice_id, "west").await;
+    let secret = alice.send_text(&bob_id, "secret").await.mid;
+    erase(&mut alice, &bob_id, operation::REVOKE, secret).await;
     // Alice misses an echo and sends the message again in the west.
-    let mut moved = User::at(&deployment[WEST], "alice", &alice_id).await;
+    let mut moved = deployment[WEST].person_with_id(0, "alice", &alice_id).await;
     let mut twins = Vec::new();
     for client in [&mut alice, &mut moved] {
-        client.raw.say_with_id(&bob_id, "twice", Some(7)).await;
-        twins.push(client.receives("twice").await.mid);
+        client.say_with_id(&bob_id, "twice", Some(7)).await;
+        twins.push(client.skip_to_text("twice").await.mid);
     }
     moved.raw.close().await;
     alice.raw.add_friend(&carol.id).await;
-    carol.raw.add_friend(&alice_id).await;
-    alice.perform(business::BLOCK_ROSTER, &dave.id, None).await;
-    alice.perform(business::KICK_ROOM, &room, Some(&dave.id)).await;
-    dave.send(&alice_id, "before the block").await;
-    dave.send_to_room(&room, "before the kick").await;
-    alice.send(&bob_id, "last").await;
+    carol.add_friend(&alice_id).await;
+    alice.performs(business::BLOCK_ROSTER, &dave.id, None).await;
+    alice.performs(business::KICK_ROOM, &room, Some(&dave.id)).await;
+    dave.send_text(&alice_id, "before the block").await;
+    dave.send_text_in(&room, "before the kick").await;
+    alice.send_text(&bob_id, "last").await;
     let is_owed = |shown: &serde_json::Value| shown["owed"].as_u64() >= Some(4);
     deployment.until_peer_where(EAST, WEST, "owed", is_owed).await;
     assert!(metric(&deployment[EAST], "tim_border_backlog").await >= 4.0);
@@ -387,47 +287,45 @@ async fn both_sides_of_a_cut_merge(engine: Option<Kind>) {
     deployment.heal(EAST, WEST);
     let mut delivered = Vec::new();
     while texts(&delivered).last() != Some(&"last") {
-        delivered.push(bob.raw.message().await);
+        delivered.push(bob.message().await);
     }
     assert_eq!(texts(&delivered), ["twice", "east", "last"]);
-    carol.raw.notice(business::FRIEND).await;
-    dave.raw.notice(business::KICK_ROOM).await;
+    carol.notice(business::FRIEND).await;
+    dave.notice(business::KICK_ROOM).await;
     let mut awaited = vec!["west", "before the block", "before the kick"];
     while !awaited.is_empty() {
-        let text = alice.raw.message().await.data_string;
+        let text = alice.message().await.data_string;
         awaited.retain(|awaited| text.as_deref() != Some(*awaited));
     }
     deployment.in_sync().await;
-    let history = alice.history(DIRECT, &bob_id).await;
+    let history = oldest_first(&mut alice, DIRECT_HISTORY, &bob_id).await;
     assert_eq!(texts(&history), ["east", "west", "twice", "last"]);
     assert_eq!(history[2].mid, twins[0].min(twins[1]));
     assert_eq!(
-        identities(&bob.history(DIRECT, &alice_id).await),
+        identities(&oldest_first(&mut bob, DIRECT_HISTORY, &alice_id).await),
         identities(&history)
     );
-    alice.send(&carol.id, "friends").await;
-    carol.receives("friends").await;
-    assert_eq!(
-        dave.refused(&TimMessage::direct(&alice_id, operation::NORMAL))
-            .await,
-        4105
-    );
-    assert_eq!(
-        dave.refused(&to_room(&room, operation::NORMAL, "out")).await,
-        4105
-    );
+    alice.send_text(&carol.id, "friends").await;
+    carol.skip_to_text("friends").await;
+    for message in [
+        TimMessage::direct(&alice_id, operation::NORMAL),
+        to_room(&room, operation::NORMAL, "out"),
+    ] {
+        assert_eq!(dave.is_refused(Command::Message, &message).await, 4105);
+    }
 
-    let mut moved = User::at(&deployment[WEST], "alice", &alice_id).await;
+    let mut moved = deployment[WEST].person_with_id(0, "alice", &alice_id).await;
     revoke_across([(&mut alice, twins[1]), (&mut moved, from_east)], &bob_id).await;
 }
 
 /// Each client revokes a message by the `mid` that the other data centre has assigned.
-async fn revoke_across(mut clients: [(&mut User, Option<i64>); 2], peer: &str) {
+async fn revoke_across(mut clients: [(&mut Person, Option<i64>); 2], peer: &str) {
     for (client, mid) in &mut clients {
-        client.erase(peer, operation::REVOKE, *mid).await;
+        erase(client, peer, operation::REVOKE, *mid).await;
     }
     for (client, _) in clients {
-        let is_revoked = async || texts(&client.history(DIRECT, peer).await) == ["west", "last"];
+        let is_revoked =
+            async || texts(&oldest_first(client, DIRECT_HISTORY, peer).await) == ["west", "last"];
         eventually("both revokes", is_revoked).await;
     }
 }
@@ -451,17 +349,17 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     deployment[EAST].extra =
         "[storage.retention]\nentries_per_conversation_max = 2\ninterval_seconds = 1\n".to_owned();
     deployment.run_all().await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
     let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
     let backup = deployment.backup(WEST);
     alice.befriend(&mut bob).await;
-    let room = alice.room_with(&mut bob).await;
+    let room = room_with(&mut alice, &mut bob).await;
     deployment.cut(EAST, WEST);
     let all = ["1", "2", "3", "4", "5"];
     for text in all {
-        alice.send(&bob_id, text).await;
-        alice.send_to_room(&room, text).await;
+        alice.send_text(&bob_id, text).await;
+        alice.send_text_in(&room, text).await;
     }
     for _ in 0..2 {
         let ended = async || metric(&deployment[EAST], "tim_retention_ended_seconds").await;
@@ -469,13 +367,13 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
         eventually("a retention pass", async || ended().await > before).await;
     }
     deployment.heal(EAST, WEST);
-    for (rtype, at_east, at_west) in [(DIRECT, &bob_id, &alice_id), (ROOM, &room, &room)] {
+    for (rtype, at_east, at_west) in [(DIRECT_HISTORY, &bob_id, &alice_id), (ROOM_HISTORY, &room, &room)] {
         eventually("all arrive", async || {
-            texts(&bob.history(rtype, at_west).await) == all
+            texts(&oldest_first(&mut bob, rtype, at_west).await) == all
         })
         .await;
         eventually("retention", async || {
-            texts(&alice.history(rtype, at_east).await) == ["4", "5"]
+            texts(&oldest_first(&mut alice, rtype, at_east).await) == ["4", "5"]
         })
         .await;
     }
@@ -483,31 +381,31 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     // The events that made the friendship and the room no longer exist anywhere.
     deployment.restore(WEST, &backup);
     deployment.run(WEST).await;
-    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
-    alice.send(&bob_id, "direct").await;
-    bob.receives("direct").await;
-    alice.send_to_room(&room, "room").await;
-    bob.receives("room").await;
+    let mut bob = deployment[WEST].person_with_id(0, "bob", &bob_id).await;
+    alice.send_text(&bob_id, "direct").await;
+    bob.skip_to_text("direct").await;
+    alice.send_text_in(&room, "room").await;
+    bob.skip_to_text("room").await;
     assert_eq!(bob.list(business::ROSTER, "").await, [alice_id.as_str()]);
     assert_eq!(bob.list(business::USER_ROOMS, "").await, [room.as_str()]);
-    bob.send(&alice_id, "reply").await;
-    alice.receives("reply").await;
+    bob.send_text(&alice_id, "reply").await;
+    alice.skip_to_text("reply").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn ban_in_a_damaged_event_arrives_through_the_sweep() {
     let deployment = Deployment::start(&[1, 1]).await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
-    let mut carol = User::new(&deployment, WEST, "carol").await;
-    let room = alice.room_with(&mut bob).await;
-    alice.request(business::PULL_ROOM, &room, Some(&carol.id)).await;
-    carol.raw.notice(business::PULL_ROOM).await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
+    let mut carol = new_user(&deployment, WEST, "carol").await;
+    let room = room_with(&mut alice, &mut bob).await;
+    alice.performs(business::PULL_ROOM, &room, Some(&carol.id)).await;
+    carol.notice(business::PULL_ROOM).await;
     deployment.cut(EAST, WEST);
     alice
-        .perform(business::BLOCK_ROOM_MEMBER, &room, Some(&bob.id))
+        .performs(business::BLOCK_ROOM_MEMBER, &room, Some(&bob.id))
         .await;
-    alice.send_to_room(&room, "after the ban").await;
+    alice.send_text_in(&room, "after the ban").await;
     let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
                   c.execute('UPDATE tim_event SET sealed = event WHERE seq = 4'); c.commit()";
     let file = deployment[EAST].directory.path().join("data/d0.db");
@@ -517,9 +415,10 @@ async fn ban_in_a_damaged_event_arrives_through_the_sweep() {
         .status();
     assert!(status.unwrap().success());
     deployment.heal(EAST, WEST);
-    carol.receives("after the ban").await;
+    carol.skip_to_text("after the ban").await;
     eventually("the ban", async || {
-        !carol.list(business::ROOM_USERS, &room).await.contains(&bob.id)
+        carol.asks(business::ROOM_USERS, &room).await;
+        !carol.nodes().await.nodelist.unwrap().contains(&bob.id)
     })
     .await;
 }
@@ -584,11 +483,11 @@ async fn malformed_event_blocks_only_its_conversation() {
     deployment
         .until_peer_where(EAST, WEST, "blocked", is_reported)
         .await;
-    let mut alice = User::new(&deployment, EAST, "alice").await;
-    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut alice = new_user(&deployment, EAST, "alice").await;
+    let mut bob = new_user(&deployment, WEST, "bob").await;
     alice.befriend(&mut bob).await;
-    alice.send(&bob.id, "unaffected").await;
-    bob.receives("unaffected").await;
+    alice.send_text(&bob.id, "unaffected").await;
+    bob.skip_to_text("unaffected").await;
     deployment
         .until_peer_where(EAST, WEST, "still blocked", is_reported)
         .await;
@@ -627,19 +526,9 @@ async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
 async fn split(cluster: &TestCluster) {
     await_control_group(cluster).await;
     let mut control = operator::connect(cluster, 0).await;
-    let request = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 60_000,
-        ..Default::default()
-    };
+    let request = split_request("split", 1, 60_000);
     assert_eq!(repartition::start(&mut control, request).await, None);
-    repartition::until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 }
 
 async fn split_while_replicating(engine: Option<Kind>) {

@@ -2,13 +2,14 @@
 
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
+use crate::support::person::Person;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
 use crate::support::{PATIENCE, TestCluster, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::operation;
-use tim_wire::{Command, TimMessage, TimPresence, WireStruct};
+use tim_wire::{Command, TimMessage, TimPresence};
 
 const POLL: Duration = Duration::from_millis(20);
 /// Longer than an account may be absent before it is reported offline.
@@ -19,13 +20,8 @@ const DUPLICATE_WAIT: Duration = Duration::from_secs(1);
 /// A deployment with an admin token, and a webhook endpoint per data centre.
 struct Sites {
     deployment: Deployment,
-    bearer: String,
+    token: String,
     webhooks: Vec<Receiver>,
-}
-
-struct User {
-    id: String,
-    client: Raw,
 }
 
 impl Sites {
@@ -47,17 +43,15 @@ impl Sites {
         deployment.run_all().await;
         Self {
             deployment,
-            bearer: format!("Bearer {token}"),
+            token,
             webhooks,
         }
     }
 
     async fn sessions(&self, (site, node): (usize, usize), method: &str, account: &str) -> Value {
-        let port = self.deployment[site].nodes[node].admin_port;
-        let path = format!("/api/v1/accounts/{account}/sessions");
-        let response =
-            http::request_with(port, (method, &path), &[("Authorization", &self.bearer)], b"").await;
-        serde_json::from_slice(&response.unwrap().1).unwrap()
+        let path = format!("/accounts/{account}/sessions");
+        let call = self.deployment[site].admin_call(node, &self.token, (method, &path), Value::Null);
+        call.await.1
     }
 
     /// Waits until a node lists sessions of the account in exactly these data centres.
@@ -84,14 +78,13 @@ impl Sites {
     }
 
     /// Registers and logs in, and waits until every data centre knows the session.
-    async fn online(&self, (site, node): (usize, usize), name: &str) -> User {
-        let id = self.deployment[site].register(node, name).await;
-        let mut client = self.deployment[site].login(node, name).await;
-        client.offline().await;
+    async fn online(&self, (site, node): (usize, usize), name: &str) -> Person {
+        let mut person = self.deployment[site].person(node, name).await;
+        person.offline().await;
         for other in 0..self.webhooks.len() {
-            self.await_sessions((other, 0), &id, &[site]).await;
+            self.await_sessions((other, 0), &person.id, &[site]).await;
         }
-        User { id, client }
+        person
     }
 
     fn presence_events(&self, site: usize, account: &str) -> Vec<Value> {
@@ -126,47 +119,38 @@ impl Sites {
     }
 }
 
-async fn befriend(one: &mut User, other: &mut User) {
-    one.client.add_friend(&other.id).await;
-    other.client.notice(4).await;
-    other.client.add_friend(&one.id).await;
-    other.client.notice(5).await;
-    one.client.notice(5).await;
-}
-
 /// The sender and the offline flag of the next presence.
 async fn presence(client: &mut Raw) -> (String, bool) {
-    let frame = client.frame(Command::Presence).await;
-    let presence = TimPresence::decode_payload(&frame.payload, client.encoding).unwrap();
+    let presence = client.presence().await;
     (presence.from_tid.unwrap().node, presence.offline == Some(true))
 }
 
-async fn exchange_transient_frames(from: &mut User, to: &mut User) {
+async fn exchange_transient_frames(from: &mut Person, to: &mut Person) {
     let online = TimPresence::default();
-    from.client.send_struct(Command::BroadcastPresence, &online).await;
-    assert_eq!(presence(&mut to.client).await, (from.id.clone(), false));
+    from.raw.send_struct(Command::BroadcastPresence, &online).await;
+    assert_eq!(presence(&mut to.raw).await, (from.id.clone(), false));
     for number in 0..20 {
         let mut message = TimMessage::direct(to.id.as_str(), operation::STREAM);
         message.data_string = Some(number.to_string());
-        from.client.send_struct(Command::Message, &message).await;
+        from.raw.send_struct(Command::Message, &message).await;
     }
     for number in 0..20 {
-        let (message, sync_id) = to.client.unconfirmed_message().await;
+        let (message, sync_id) = to.raw.unconfirmed_message().await;
         assert_eq!((message.data_string, sync_id), (Some(number.to_string()), None));
     }
     // Larger than gRPC's default message limit.
     let data = vec![7; 5 << 20];
-    from.client.send_big(Command::BigBinary, &to.id, &data).await;
-    assert!(to.client.big(Command::BigBinary).await == (from.id.clone(), data));
+    from.raw.send_big(Command::BigBinary, &to.id, &data).await;
+    assert!(to.raw.big(Command::BigBinary).await == (from.id.clone(), data));
     // The frames share one queue, so a duplicate would have arrived by now.
     for command in [Command::Presence, Command::Message] {
-        assert!(to.client.silent(command, POLL).await, "{command:?}");
+        assert!(to.raw.silent(command, POLL).await, "{command:?}");
     }
 }
 
 async fn route(cluster: &TestCluster, query: &str) -> Vec<Value> {
     let (path, origin) = (format!("/route{query}"), [("Origin", "https://page.example")]);
-    let response = http::exchange(cluster.nodes[0].client_port, "GET", &path, &origin)
+    let response = http::exchange(cluster.port(0), "GET", &path, &origin)
         .await
         .unwrap();
     assert_eq!(response.code, 200);
@@ -183,7 +167,7 @@ async fn transient_frames_cross_and_an_account_is_offline_only_without_any_sessi
     let sites = Sites::start(deployment, 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
     let mut bob = sites.online((WEST, 1), "bob").await;
-    befriend(&mut alice, &mut bob).await;
+    alice.befriend(&mut bob).await;
     exchange_transient_frames(&mut alice, &mut bob).await;
     exchange_transient_frames(&mut bob, &mut alice).await;
 
@@ -192,22 +176,22 @@ async fn transient_frames_cross_and_an_account_is_offline_only_without_any_sessi
     for site in [EAST, WEST] {
         sites.await_sessions((site, 1), &alice.id, &[EAST, WEST]).await;
     }
-    bob.client
+    bob.raw
         .send_struct(Command::BroadcastPresence, &TimPresence::default())
         .await;
-    for device in [&mut alice.client, &mut second] {
+    for device in [&mut alice.raw, &mut second] {
         assert_eq!(presence(device).await, (bob.id.clone(), false));
     }
     second.close().await;
     assert!(
-        bob.client.silent(Command::Presence, ABSENCE).await,
+        bob.raw.silent(Command::Presence, ABSENCE).await,
         "she is online in east"
     );
 
     sites.sessions((WEST, 0), "DELETE", &alice.id).await;
-    assert_eq!(alice.client.closed().await, Some(1008));
-    assert_eq!(presence(&mut bob.client).await, (alice.id.clone(), true));
-    assert!(bob.client.silent(Command::Presence, DUPLICATE_WAIT).await);
+    assert_eq!(alice.raw.closed().await, Some(1008));
+    assert_eq!(presence(&mut bob.raw).await, (alice.id.clone(), true));
+    assert!(bob.raw.silent(Command::Presence, DUPLICATE_WAIT).await);
     for site in [EAST, WEST] {
         let is_reported = |_: &Receiver| sites.presence_events(site, &alice.id).len() >= 2;
         sites.webhooks[site].until("the logout", is_reported).await;
@@ -226,8 +210,8 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     let mut alice = sites.online((EAST, 0), "alice").await;
     let mut bob = sites.online((WEST, 0), "bob").await;
     let mut carol = sites.online((NORTH, 0), "carol").await;
-    befriend(&mut alice, &mut bob).await;
-    befriend(&mut alice, &mut carol).await;
+    alice.befriend(&mut bob).await;
+    alice.befriend(&mut carol).await;
     let query = format!("?account={}", alice.id);
     let mut expected = route(&sites.deployment[EAST], &query).await;
     assert_eq!(route(&sites.deployment[WEST], &query).await, expected);
@@ -242,10 +226,10 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     expected.push(json!({"name": "east", "url": sites.deployment[EAST].client_url(0), "reachable": false}));
     assert_eq!(route(&sites.deployment[WEST], &query).await, expected);
     for friend in [&mut bob, &mut carol] {
-        assert_eq!(presence(&mut friend.client).await, (alice.id.clone(), true));
+        assert_eq!(presence(&mut friend.raw).await, (alice.id.clone(), true));
     }
     for (site, friend) in [(WEST, &mut bob), (NORTH, &mut carol)] {
-        assert!(friend.client.silent(Command::Presence, DUPLICATE_WAIT).await);
+        assert!(friend.raw.silent(Command::Presence, DUPLICATE_WAIT).await);
         assert_eq!(sites.presence_events(site, &alice.id), [""; 0]);
     }
 }
@@ -255,29 +239,29 @@ async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
     let sites = Sites::start(Deployment::prepare(&[1, 1]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
     let mut bob = sites.online((WEST, 0), "bob").await;
-    befriend(&mut alice, &mut bob).await;
+    alice.befriend(&mut bob).await;
     for during in ["stays", "reconnects", "leaves"] {
         sites.deployment.cut(EAST, WEST);
-        let (of_bob, _) = tokio::join!(presence(&mut alice.client), presence(&mut bob.client));
+        let (of_bob, _) = tokio::join!(presence(&mut alice.raw), presence(&mut bob.raw));
         assert_eq!(of_bob, (bob.id.clone(), true));
         if during != "stays" {
-            bob.client.close().await;
+            bob.raw.close().await;
             if during == "leaves" {
                 sites.deployment.heal(EAST, WEST);
-                return assert!(alice.client.silent(Command::Presence, 3 * ABSENCE).await);
+                return assert!(alice.raw.silent(Command::Presence, 3 * ABSENCE).await);
             }
-            bob.client = sites.deployment[WEST].login(0, "bob").await;
+            bob.raw = sites.deployment[WEST].login(0, "bob").await;
         }
         sites.deployment.heal(EAST, WEST);
-        let online = tokio::join!(presence(&mut alice.client), presence(&mut bob.client));
+        let online = tokio::join!(presence(&mut alice.raw), presence(&mut bob.raw));
         assert_eq!(
             online,
             ((bob.id.clone(), false), (alice.id.clone(), false)),
             "{during}"
         );
         let silent = tokio::join!(
-            alice.client.silent(Command::Presence, ABSENCE),
-            bob.client.silent(Command::Presence, ABSENCE),
+            alice.raw.silent(Command::Presence, ABSENCE),
+            bob.raw.silent(Command::Presence, ABSENCE),
         );
         assert_eq!(silent, (true, true), "{during}");
     }
@@ -290,11 +274,11 @@ async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     let gateway = sites.gateway(WEST).await;
     let survivor = (WEST, 1 - gateway);
     let mut bob = sites.online(survivor, "bob").await;
-    befriend(&mut alice, &mut bob).await;
+    alice.befriend(&mut bob).await;
     sites.deployment[WEST].terminate(gateway).await;
     let (bob_heard_nothing, alice_heard_nothing) = tokio::join!(
-        bob.client.silent(Command::Presence, ABSENCE),
-        alice.client.silent(Command::Presence, ABSENCE),
+        bob.raw.silent(Command::Presence, ABSENCE),
+        alice.raw.silent(Command::Presence, ABSENCE),
     );
     assert!(bob_heard_nothing && alice_heard_nothing);
     sites.await_sessions(survivor, &alice.id, &[EAST]).await;

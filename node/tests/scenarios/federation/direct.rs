@@ -4,26 +4,21 @@
 
 use crate::support::administered::make_token;
 use crate::support::federation::users::{
-    Master, Owner, User, befriend, ciphertext, eventually, in_chat, join, token_login,
+    Master, Owner, User, assert_error, befriend, ciphertext, in_chat, join, token_login,
 };
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::{request, with_peer};
+use crate::support::person::{direct, nodes_query};
 use crate::support::raw::{DOMAIN, Raw, auth, post};
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, eventually};
 use bytes::Bytes;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::extension::{TimKeyBox, TimRequest, TimSessionName, op};
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE, STREAM};
 use tim_wire::structs::{business, node_kind};
-use tim_wire::{Command, Encoding, TimError, TimMessage, TimNodes, TimReq, TimUserBean, WireStruct};
+use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimReq, TimUserBean, WireStruct};
 
 const MARKER: &str = "readable-marker";
-
-#[track_caller]
-fn assert_error(error: Option<TimError>, text: &str) {
-    let error = error.unwrap();
-    assert!(error.info.as_ref().unwrap().contains(text), "{error:?}");
-}
 
 fn contains(haystack: &[u8], needle: &str) -> bool {
     haystack
@@ -163,13 +158,8 @@ async fn share_keys_and_profile(one: &mut User, other: &mut User) {
         usermap: Some([(one.id.clone(), profile)].into()),
         ..TimNodes::default()
     };
-    one.client.send_struct(Command::Nodes, &change).await;
-    assert!(one.client.ack(Command::Nodes).await.ok);
-    let query = TimNodes {
-        ntype: node_kind::USER_INFO,
-        nodelist: Some(vec![one.id.clone()]),
-        ..TimNodes::default()
-    };
+    one.client.accepted(Command::Nodes, &change).await;
+    let query = nodes_query(node_kind::USER_INFO, &[&one.id]);
     other.client.send_struct(Command::Nodes, &query).await;
     let frame = other.client.frame(Command::Nodes).await;
     let profiles = TimNodes::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
@@ -203,12 +193,8 @@ async fn annotate_and_erase(one: &mut User, other: &mut User, (first, second): (
 }
 
 async fn erase(sender: &mut User, recipient: &mut User, (command, od_type): (Command, i8), mid: i64) {
-    let message = TimMessage {
-        mid: Some(mid),
-        ..TimMessage::direct(&recipient.id, od_type)
-    };
-    sender.client.send_struct(command, &message).await;
-    let ack = sender.client.ack(command).await;
+    let message = direct(&recipient.id, od_type, Some(mid), "");
+    let ack = sender.client.ack_of(command, &message).await;
     assert!(ack.ok, "{ack:?}");
     let notice = recipient
         .message_where(|message| message.od_type == od_type)
@@ -249,7 +235,7 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
     refuse_invalid_joins(&net, &mut owner).await;
 
     let cluster = &net[ALPHA];
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let name = auth(&Master(9).address().to_string(), "secret");
     assert!(!post(port, Command::Register, Encoding::Thrift, &name).await.ok);
     let stranger = alice.encrypt(&bob.id, "stranger").await;
@@ -282,14 +268,11 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
 
 /// Returns the status of a call to the admin API.
 async fn administer(cluster: &TestCluster, token: &str, (method, path): (&str, &str), body: &str) -> u16 {
-    let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1/{path}"));
-    let headers = [
-        ("Authorization", bearer.as_str()),
-        ("Content-Type", "application/json"),
-    ];
-    let port = cluster.nodes[0].admin_port;
-    let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
-    response.unwrap().0
+    let path = format!("/{path}");
+    cluster
+        .admin_send(0, token, (method, &path), body.as_bytes())
+        .await
+        .0
 }
 
 /// `owner` has joined with `Master(1)`.
@@ -352,15 +335,13 @@ async fn refuse_mixed_and_unsupported(local: &mut Raw, user: &mut User, friend: 
 
 #[tokio::test(start_paused = true)]
 async fn account_named_like_an_address_works_locally_and_prevents_federation() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[accounts]\nids = \"names\"\n".to_owned();
-    cluster.run_all().await;
+    let mut cluster = TestCluster::start_with(1, &["d0"], "[accounts]\nids = \"names\"\n").await;
     let name = Master(1).address().to_string();
     cluster.friends(&name, "bob").await;
     let mut user = cluster.login(0, &name).await;
     assert_error(user.try_call(request(op::NETWORK)).await.error, "TIM-P124");
     user.say("bob", "plain").await;
-    assert_eq!(user.message().await.data_string.as_deref(), Some("plain"));
+    assert_eq!(user.text().await, "plain");
 
     cluster.kill(0);
     let mut net = Federation::default();

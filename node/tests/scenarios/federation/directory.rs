@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 use crate::support::administered::make_token;
-use crate::support::federation::users::{Master, Owner, befriend, ciphertext, eventually, join};
+use crate::support::federation::users::{Master, Owner, befriend, ciphertext, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, eventually, http};
 use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
@@ -59,7 +59,7 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     let request = Owner::log_in(&net, BETA, ("bob", &id))
         .await
         .join_request(Master(1), 1, &[net.id(BETA)]);
-    let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
+    let mut bob = Raw::messenger(net[BETA].port(1), "bob", None, Encoding::Thrift).await;
     bob.call(request).await;
     host(&net, GAMMA, Master(2)).await;
     let mut carol = Owner::register(&net, GAMMA, "carol").await;
@@ -108,7 +108,7 @@ async fn lookups_and_publications_continue_without_node_0() {
     let join = Owner::register(&net, BETA, "bob")
         .await
         .join_request(Master(2), 1, &[net.id(BETA)]);
-    let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
+    let mut bob = Raw::messenger(net[BETA].port(1), "bob", None, Encoding::Thrift).await;
     let mut alice = Owner::register(&net, ALPHA, "alice").await;
 
     net[BETA].kill(0);

@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::administered::make_token;
-use crate::support::federation::users::{Master, Owner, User, befriend, eventually, in_chat, join};
+use crate::support::federation::users::{Master, Owner, User, add_standby, befriend, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::request;
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, eventually, http};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::extension::message::ATTACHMENT;
@@ -31,7 +31,7 @@ async fn send(cluster: &TestCluster, sender: &mut User, chat: &str, content: Vec
         ..in_chat(op::UPLOAD, chat)
     };
     let upload = sender.client.call(reservation).await.attachment.unwrap();
-    let put = http::request(cluster.nodes[0].client_port, "PUT", &upload.path, &content).await;
+    let put = http::request(cluster.port(0), "PUT", &upload.path, &content).await;
     assert_eq!(put.unwrap().0, 201);
     let mut message = sender.encrypt(chat, "file key").await;
     let extend = message.extend.get_or_insert_default();
@@ -51,18 +51,9 @@ async fn assert_downloads(cluster: &TestCluster, user: &mut User, chat: &str, fi
     download.mid = file.mid;
     let found = user.client.call(download).await.attachment.unwrap();
     assert_eq!(found.id, file.id);
-    let response = http::request(cluster.nodes[0].client_port, "GET", &found.path, &[]).await;
+    let response = http::request(cluster.port(0), "GET", &found.path, &[]).await;
     let (status, content) = response.unwrap();
     assert!(status == 200 && content == file.content, "status {status}");
-}
-
-async fn until_files(cluster: &TestCluster, count: usize) {
-    let what = format!("{count} complete files and no parts");
-    eventually(&what, async || cluster.attachment_counts() == (count, 0)).await;
-}
-
-async fn until_copying(cluster: &TestCluster) {
-    eventually("a copy is under way", async || cluster.attachment_counts().1 >= 2).await;
 }
 
 /// Alice on alpha and Bob on beta are friends. Returns alpha's admin token too.
@@ -80,14 +71,6 @@ async fn prepare(gamma: TestCluster) -> (Federation, Owner, [User; 2], String) {
     let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
     befriend(&mut alice, &mut bob).await;
     (net, owner, [alice, bob], token)
-}
-
-async fn add_standby(net: &Federation) -> Owner {
-    let mut standby = Owner::register(net, GAMMA, "alice").await;
-    let join = standby.join_request(ALICE, 2, &[net.id(ALPHA), net.id(GAMMA)]);
-    standby.client.call(join).await;
-    standby.until_state(Some(hosting::ACTIVE)).await;
-    standby
 }
 
 async fn leave(net: &Federation, owner: &mut Owner) {
@@ -123,25 +106,25 @@ async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     )
     .await;
     net.damage(GAMMA, ALPHA, &early.content);
-    let mut new = add_standby(&net).await;
+    let mut new = add_standby(&net, (ALPHA, GAMMA), "alice", ALICE).await;
 
     net.delay(ALPHA, GAMMA, Duration::from_millis(50));
     // These bytes read as millions of protobuf fields, which links limit.
     let large = send(&net[ALPHA], &mut alice, &bob.id, vec![8; LARGE]).await;
-    until_copying(&net[GAMMA]).await;
+    net[GAMMA].until_copying().await;
     net.cut(ALPHA, GAMMA);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_ne!(net[GAMMA].attachment_counts().1, 0);
     net.delay(ALPHA, GAMMA, Duration::from_millis(50));
-    until_files(&net[GAMMA], 2).await;
+    net[GAMMA].until_files(2).await;
     let transferred = net.traffic(GAMMA, ALPHA).len();
     assert!((LARGE..LARGE + (1 << 20)).contains(&transferred), "{transferred}");
 
     let revoked = send(&net[ALPHA], &mut alice, &bob.id, vec![15; LARGE]).await;
-    until_copying(&net[GAMMA]).await;
+    net[GAMMA].until_copying().await;
     revoke(&mut alice, &bob.id, &revoked).await;
     for site in [ALPHA, GAMMA] {
-        until_files(&net[site], 2).await;
+        net[site].until_files(2).await;
     }
 
     net.heal(ALPHA, GAMMA);
@@ -166,13 +149,13 @@ async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let mut moved = new.open("phone").await;
     revoke(&mut moved, &bob.id, &excess).await;
     old.until_state(None).await;
-    until_files(&net[ALPHA], 0).await;
+    net[ALPHA].until_files(0).await;
     net.kill(ALPHA);
     assert_downloads(&net[GAMMA], &mut moved, &bob.id, &large).await;
     assert_downloads(&net[BETA], &mut bob, &alice.id, &early).await;
     assert!(net[BETA].attachment_files().is_empty());
     revoke(&mut moved, &bob.id, &large).await;
-    until_files(&net[GAMMA], 1).await;
+    net[GAMMA].until_files(1).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +164,7 @@ async fn full_move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let gamma = TestCluster::prepare(1, &["d0"]).steady();
     let (net, mut old, [mut alice, bob], _) = Box::pin(prepare(gamma)).await;
     send(&net[ALPHA], &mut alice, &bob.id, vec![1; 10]).await;
-    let mut new = add_standby(&net).await;
+    let mut new = add_standby(&net, (ALPHA, GAMMA), "alice", ALICE).await;
     leave(&net, &mut old).await;
     assert_eq!(
         until_stalled(&mut old, "no attachment store").await,
@@ -191,5 +174,5 @@ async fn full_move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let forced = new.join_request(ALICE, 4, &[net.id(GAMMA)]);
     new.client.call(forced).await;
     old.until_state(None).await;
-    until_files(&net[ALPHA], 0).await;
+    net[ALPHA].until_files(0).await;
 }

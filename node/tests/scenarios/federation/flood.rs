@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+use crate::support::eventually;
 use crate::support::federation::test_peer::{TestPeer, shipment};
-use crate::support::federation::users::{Master, eventually, join};
+use crate::support::federation::users::{Master, join};
 use crate::support::federation::{ALPHA, Federation};
 use crate::support::raw::Raw;
 use futures::{Stream, StreamExt as _, stream};
@@ -73,7 +74,7 @@ async fn local_friends(net: &Federation) -> (Raw, Raw, String) {
 async fn deliver((bob, dave, id): &mut (Raw, Raw, String)) -> Duration {
     let begun = Instant::now();
     bob.say(id, "local").await;
-    assert_eq!(dave.message().await.data_string.as_deref(), Some("local"));
+    assert_eq!(dave.text().await, "local");
     let latency = begun.elapsed();
     bob.message().await;
     latency

@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA, NETWORK};
-use crate::support::replace_file;
+use crate::support::{eventually, replace_file};
 use serde_json::Value;
 use tim_catalogue::node::CLUSTER_KEY_OUTDATED;
 use tim_federation::{ClusterId, ClusterRecord, Ed25519Key, KeyFile, Record as _, Signer as _};

@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+use crate::support::eventually;
 use crate::support::federation::test_peer::{TestPeer, shipment};
-use crate::support::federation::users::{Master, Owner, User, ciphertext, eventually, in_chat, join};
+use crate::support::federation::users::{Master, Owner, User, ciphertext, in_chat, join};
 use crate::support::federation::{ALPHA, Federation};
 use crate::support::messenger::with_peer;
 use bytes::Bytes;
@@ -18,7 +19,6 @@ use tim_proto::federation::v1::signals_client::SignalsClient;
 use tim_proto::federation::v1::{ComparisonResult, SendSignalsRequest, Shipment, comparison_result};
 use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;
-use tim_wire::{Command, TimReq};
 use tonic::Code;
 
 /// A user of the cluster under test.
@@ -35,15 +35,6 @@ fn assert_refused(result: &ShipmentResult, reason: &str) {
         result.status() == Status::Refused && result.reason.contains(reason),
         "{result:?}"
     );
-}
-
-async fn block(user: &mut User, account: &str) {
-    let request = TimReq {
-        rtype: Some(business::BLOCK_ROSTER),
-        node: Some(account.to_owned()),
-        ..TimReq::default()
-    };
-    user.client.send_struct(Command::Business, &request).await;
 }
 
 /// Carol founds a room with Alice and Mallory. Returns its last event.
@@ -221,7 +212,7 @@ async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
 
     let conversation = Conversation::Direct(ALICE.address(), MALLORY.address());
     net[ALPHA].advance(std::time::Duration::from_millis(100)).await;
-    block(&mut alice, &mallory).await;
+    alice.client.asks(business::BLOCK_ROSTER, &mallory).await;
     let after = liar.heads_after(conversation, &before).await;
     let mut backdated = liar.draft(MALLORY, to_alice, &before).message("backdated");
     backdated.header.mid = Mid::next(0, before[0].mid.timestamp_ns(), liar.id.number());
@@ -302,7 +293,7 @@ async fn non_friends_are_limited_in_size_and_open_requests() {
         .position(|result| result.status() == Status::Unavailable)
         .unwrap();
     let declined = alice.notice(business::ADD_ROSTER).await.from_tid.unwrap().node;
-    block(&mut alice, &declined).await;
+    alice.client.asks(business::BLOCK_ROSTER, &declined).await;
     eventually("room for the last request", async || {
         liar.ship(requests[waiting].clone()).await.status() == Status::Present
     })

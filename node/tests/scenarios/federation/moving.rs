@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+use crate::support::eventually;
 use crate::support::federation::test_peer::TestPeer;
-use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::users::{
+    Master, Owner, User, add_standby, assert_error, befriend, ciphertext, join,
+};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{request, with_peer};
 use bytes::Bytes;
@@ -14,7 +17,6 @@ use tim_federation::{ClusterId, Scope};
 use tim_peer::shipments::{encode_address, encode_name};
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::{RequestStatesRequest, SyncAccountRequest, SyncAccountResponse};
-use tim_wire::TimError;
 use tim_wire::extension::{TimRequest, hosting, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
@@ -22,12 +24,6 @@ use tim_wire::structs::operation::{NORMAL, REVOKE};
 const ALICE: Master = Master(1);
 const BOB: Master = Master(2);
 const MOVING: &str = "TIM-P123";
-
-#[track_caller]
-fn assert_error(error: Option<TimError>, text: &str) {
-    let error = error.unwrap();
-    assert!(error.info.as_ref().unwrap().contains(text), "{error:?}");
-}
 
 fn leave_request(version: u64, hosts: &[ClusterId]) -> TimRequest {
     TimRequest {
@@ -70,14 +66,6 @@ async fn exchange(alice: &mut User, bob: &mut User, room: Option<&String>, text:
     alice.message_where(|message| ciphertext(message) == answer).await;
 }
 
-async fn add_standby(net: &Federation) -> Owner {
-    let mut standby = Owner::register(net, GAMMA, "alice").await;
-    let join = standby.join_request(ALICE, 2, &[net.id(ALPHA), net.id(GAMMA)]);
-    standby.client.call(join).await;
-    standby.until_state(Some(hosting::ACTIVE)).await;
-    standby
-}
-
 async fn own_record(user: &mut User) -> Option<String> {
     let record = user.client.call(request(op::KEYS)).await.records?.pop()?.record;
     Some(String::from_utf8(record.to_vec()).unwrap())
@@ -113,7 +101,7 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
         }
     };
     let relocate = async {
-        let mut new = add_standby(&net).await;
+        let mut new = add_standby(&net, (ALPHA, GAMMA), "alice", ALICE).await;
         let progress = new.network().await;
         assert_eq!((progress.conversations, progress.copied), (Some(3), Some(3)));
         assert_error(
@@ -162,7 +150,7 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (first, mut at_first, mut bob, rooms) = acquainted(&net).await;
     let backup = net.backup(ALPHA);
-    let mut standby = add_standby(&net).await;
+    let mut standby = add_standby(&net, (ALPHA, GAMMA), "alice", ALICE).await;
     let mut alice = standby.open("laptop").await;
     at_first.put_keys("from alpha", false).await;
     eventually("keys reach the standby", async || {

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::{request, with_peer};
-use crate::support::repartition;
-use crate::support::{TestCluster, operator};
+use crate::support::repartition::{self, until_phase};
+use crate::support::{TestCluster, eventually, operator};
 use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -192,10 +192,7 @@ async fn owed_events_follow_a_split_and_outlast_their_gateway() {
         repartition::start(&mut control, request.clone()).await.is_none()
     })
     .await;
-    repartition::until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     net.heal(ALPHA, BETA);
     assert_eq!(ciphertext(&bob.receive().await), "before the split");
     assert_eq!(ciphertext(&alice.receive().await), "from beta");

@@ -2,7 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::federation::users::{Master, User, befriend, ciphertext, eventually, in_chat, join};
+use crate::support::eventually;
+use crate::support::federation::users::{Master, User, befriend, ciphertext, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;

@@ -3,16 +3,15 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 use crate::support::administered::make_token;
+use crate::support::eventually;
 use crate::support::federation::test_peer::{TestPeer, shipment};
-use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::users::{Master, Owner, User, add_standby, befriend, ciphertext, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
-use crate::support::http;
 use serde_json::Value;
 use std::time::Duration;
 use tim_catalogue::node::{PEER_STORAGE_FULL, REMOTE_STORAGE_FULL};
 use tim_federation::{Body, Scope};
 use tim_proto::border::v1::shipment_result::Status;
-use tim_wire::extension::hosting;
 use tim_wire::structs::operation::NORMAL;
 
 const ALICE: Master = Master(1);
@@ -26,21 +25,8 @@ fn retention(entries: u32) -> String {
 }
 
 async fn usage(net: &Federation, token: &str) -> Value {
-    let (port, bearer) = (net[ALPHA].nodes[0].admin_port, format!("Bearer {token}"));
-    let (route, headers) = (
-        ("GET", "/api/v1/federation/storage"),
-        [("Authorization", bearer.as_str())],
-    );
-    let (_, body) = http::request_with(port, route, &headers, b"").await.unwrap();
-    serde_json::from_slice(&body).unwrap()
-}
-
-async fn add_standby(net: &Federation, (first, second): (usize, usize), master: Master) -> Owner {
-    let mut standby = Owner::register(net, second, "standby").await;
-    let join = standby.join_request(master, 2, &[net.id(first), net.id(second)]);
-    standby.client.call(join).await;
-    standby.until_state(Some(hosting::ACTIVE)).await;
-    standby
+    let call = net[ALPHA].admin_call(0, token, ("GET", "/federation/storage"), Value::Null);
+    call.await.1
 }
 
 async fn deliver(sender: &mut User, recipient: &mut User, chat: &str, text: &str) {
@@ -102,9 +88,7 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
     }
     alice.client.ping().await;
     let series = "tim_federation_storage_refused_total{tim_federation_quota=\"account\"}";
-    net[ALPHA]
-        .until(0, "/metrics", "refused", |_, body| body.contains(series))
-        .await;
+    net[ALPHA].until_text(0, "/metrics", series).await;
 
     net.restart(ALPHA).await;
     eventually("measured", async || usage(&net, &token).await["enforced"] == true).await;
@@ -114,9 +98,7 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
         (4 * 16_000..=ACCOUNT_BYTES).contains(&largest["bytes"].as_u64().unwrap()),
         "{largest}"
     );
-    let (_, metrics) = http::get(net[ALPHA].nodes[0].admin_port, "/metrics")
-        .await
-        .unwrap();
+    let metrics = net[ALPHA].metrics(0).await;
     let gauge = format!(
         "tim_federation_storage_usage_bytes{{tim_federation_quota=\"account\"}} {}",
         largest["bytes"]
@@ -144,7 +126,10 @@ async fn full_standby_charges_a_friend_but_not_its_own_user() {
     // Either of them exceeds the quota.
     let (copied, later) = ("1".repeat(50_000), "2".repeat(50_000));
     deliver(&mut alice, &mut bob, &to_bob, &copied).await;
-    let mut standby = add_standby(&net, (BETA, ALPHA), ALICE).await.open("laptop").await;
+    let mut standby = add_standby(&net, (BETA, ALPHA), "standby", ALICE)
+        .await
+        .open("laptop")
+        .await;
     deliver(&mut alice, &mut standby, &to_bob, &later).await;
     assert_eq!(standby.history(&to_bob).await.len(), 2);
     assert!(!net[ALPHA].log(0).contains(REMOTE_STORAGE_FULL.code));
@@ -193,7 +178,10 @@ async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
         join(&net, BETA, "bob", BOB).await,
     );
     befriend(&mut alice, &mut bob).await;
-    let mut standby = add_standby(&net, (BETA, ALPHA), ALICE).await.open("laptop").await;
+    let mut standby = add_standby(&net, (BETA, ALPHA), "standby", ALICE)
+        .await
+        .open("laptop")
+        .await;
     deliver(&mut alice, &mut standby, &bob.id, &"1".repeat(50_000)).await;
     deliver(&mut bob, &mut standby, &alice.id, &"2".repeat(50_000)).await;
     assert_eq!(usage(&net, &token).await["enforced"], false);
@@ -296,7 +284,10 @@ async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_membe
 
     // Bob's host cannot prove that Alice's message in the room has expired.
     net.cut(ALPHA, GAMMA);
-    let mut standby = add_standby(&net, (BETA, GAMMA), BOB).await.open("laptop").await;
+    let mut standby = add_standby(&net, (BETA, GAMMA), "standby", BOB)
+        .await
+        .open("laptop")
+        .await;
     for chat in [&alice.id, &room] {
         assert_eq!(standby.history(chat).await, ["kept"]);
     }
@@ -337,7 +328,7 @@ async fn full_restored_host_fetches_cursors_from_the_other_host() {
         join(&net, BETA, "bob", BOB).await,
     );
     befriend(&mut alice, &mut bob).await;
-    let mut standby = add_standby(&net, (ALPHA, BETA), ALICE).await;
+    let mut standby = add_standby(&net, (ALPHA, BETA), "standby", ALICE).await;
     alice.client.close().await;
     let (backup, mut alice) = (net.backup(ALPHA), standby.open("phone").await);
     deliver(&mut bob, &mut alice, &ALICE.address().to_string(), "confirmed").await;

@@ -2,22 +2,17 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::federation::users::{Master, User, befriend, eventually, in_chat, join};
+use crate::support::federation::users::{Master, User, befriend, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, eventually, http};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME};
 use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::operation::REVOKE;
-use tim_wire::{Command, Encoding, TimMessage, TimPresence, WireStruct};
-
-async fn presence(user: &mut User) -> TimPresence {
-    let frame = user.client.frame(Command::Presence).await;
-    TimPresence::decode_payload(&frame.payload, Encoding::Thrift).unwrap()
-}
+use tim_wire::{Command, TimMessage, TimPresence};
 
 /// Sends a file of two pieces, reads it on the other cluster, and revokes it.
 async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
-    let [alpha, beta] = [ALPHA, BETA].map(|site| net[site].nodes[0].client_port);
+    let [alpha, beta] = [ALPHA, BETA].map(|site| net[site].port(0));
     let content = (0..=250).collect::<Vec<u8>>().repeat(2_400);
     let reservation = TimRequest {
         name: Some("holiday.png".to_owned()),
@@ -107,10 +102,10 @@ async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
         .client
         .send_struct(Command::BroadcastPresence, &online)
         .await;
-    let seen = presence(&mut bob).await;
+    let seen = bob.client.presence().await;
     assert_eq!((seen.show, seen.status, seen.offline), (Some(3), None, None));
     alice.client.close().await;
-    let seen = presence(&mut bob).await;
+    let seen = bob.client.presence().await;
     assert_eq!(
         (seen.from_tid.unwrap().node, seen.offline),
         (alice.id, Some(true))

@@ -29,12 +29,10 @@ async fn partial_frames_before_login_stay_within_the_documented_memory() {
     const CONNECTIONS: usize = 3_000;
     /// The bound per connection in docs/explanation/threat-model.md.
     const STATED_KIB: usize = 48;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\nlogin_timeout_millis = 300000\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nlogin_timeout_millis = 300000\n").await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let before = peak_kib(&cluster);
     // A 1 MiB login is sent up to the login frame limit, or well beyond it. A registration lacks only its last byte.
     let login = socket::message(&vec![16; 1 << 20]);
@@ -56,7 +54,7 @@ async fn partial_frames_before_login_stay_within_the_documented_memory() {
     let more = peak_kib(&cluster) - before;
     assert!(
         more <= CONNECTIONS * STATED_KIB,
-        "{more} KiB for {CONNECTIONS} strangers, {} each",
+        "{more} KiB for {CONNECTIONS} connections, {} each",
         more / CONNECTIONS
     );
 }
@@ -78,15 +76,14 @@ fn stated_kib(limit_mib: usize) -> usize {
 #[ignore = "starts processes"]
 async fn unfinished_large_frames_stay_within_the_documented_memory() {
     const LIMIT_MIB: usize = 16;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!(
+    let extra = format!(
         "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\ninbound_bytes_per_node_max = {}\n",
         LIMIT_MIB << 20
     );
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let before = peak_kib(&cluster);
     let frame = socket::message(&vec![Command::Message.number(); FRAME_BYTES_MAX - KIB]);
     let mut senders = Vec::with_capacity(SENDERS);
@@ -171,12 +168,11 @@ async fn is_refused(sender: &mut Raw, command: Command) -> bool {
 #[ignore = "starts processes"]
 async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
     const LIMIT_MIB: usize = 16;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!(
+    let extra = format!(
         "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\nsubmitted_bytes_per_node_max = {}\n[accounts]\nstrangers_may_write = true\n",
         LIMIT_MIB << 20
     );
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let bob = cluster.register(0, "bob").await;
     let mut senders = Vec::with_capacity(SENDERS);
     for number in 0..SENDERS {
@@ -214,7 +210,7 @@ async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
         }
         waiting = still;
     }
-    assert!(!waiting.is_empty(), "what there is room for is taken");
+    assert!(!waiting.is_empty(), "messages within the limit are accepted");
     let more = peak_kib(&cluster) - before;
     let stated = stated_kib(LIMIT_MIB);
     let sent = SENDERS * SENT_BYTES / KIB;
@@ -231,9 +227,8 @@ async fn oldest_stalled_request_is_evicted() {
     const ASKING: usize = 12;
     /// Each request counts as four times its size.
     const ROOM_FOR: usize = 2;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!("[limits]\ninbound_bytes_per_node_max = {}\n", 16 << 20);
-    cluster.run_all().await;
+    let extra = format!("[limits]\ninbound_bytes_per_node_max = {}\n", 16 << 20);
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let mut asking = Vec::with_capacity(ASKING);
@@ -289,9 +284,8 @@ async fn unread_live_streams_stay_within_the_documented_memory() {
     /// From docs/explanation/threat-model.md: stream frames in flight, and the frames that each core is processing.
     const IN_FLIGHT: usize = 16 * MIB;
     const PER_CORE: usize = 40 * MIB;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!("[limits]\noutbound_bytes_per_node_max = {UNREAD_MAX}\n");
-    cluster.run_all().await;
+    let extra = format!("[limits]\noutbound_bytes_per_node_max = {UNREAD_MAX}\n");
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     cluster.register(0, "owner").await;
     let mut owner = cluster.login(0, "owner").await;
     let before = peak_kib(&cluster);

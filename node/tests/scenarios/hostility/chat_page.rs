@@ -47,7 +47,7 @@ fn assert_within_budgets(sizes: &BTreeMap<String, (usize, bool)>) {
 #[tokio::test(start_paused = true)]
 async fn page_and_linked_files_have_type_policy_and_etag() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let (_, start) = http::get(port, "/").await.unwrap();
     assert!(start.contains("href=\"chat\""), "{start}");
     let mut wanted = vec![("/chat".to_owned(), false)];
@@ -116,7 +116,7 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
 #[tokio::test(start_paused = true)]
 async fn other_paths_and_methods_are_redirected_or_refused() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let beside = http::exchange(port, "GET", "/chat/", &[]).await.unwrap();
     assert_eq!(
         (beside.code, beside.headers["location"].as_str()),
@@ -136,11 +136,11 @@ async fn about_reports_registration_node_names_and_page_version() {
         assert_eq!(code, 200);
         serde_json::from_str::<serde_json::Value>(&text).unwrap()
     };
-    let told = about(cluster.nodes[0].client_port).await;
+    let told = about(cluster.port(0)).await;
     assert_eq!(told["registration"], true);
     assert_eq!(told["nonFriendMessages"], false);
     assert!(told["page"].is_string(), "{told}");
-    assert_eq!(about(cluster.nodes[1].client_port).await["page"], told["page"]);
+    assert_eq!(about(cluster.port(1)).await["page"], told["page"]);
     cluster.register(0, "alice").await;
     for (place, node) in cluster.nodes.iter().enumerate() {
         let mut client = support::raw::Raw::connect(node.client_port).await;
@@ -148,10 +148,8 @@ async fn about_reports_registration_node_names_and_page_version() {
         assert_eq!(told["nodes"][place]["name"], node.name);
         assert_eq!(told["nodes"][place]["mark"].as_i64(), mark);
     }
-    let mut closed = TestCluster::prepare(1, &["d0"]);
-    closed.extra = "[sessions]\ncommands_off = [14]\n".to_owned();
-    closed.run_all().await;
-    assert_eq!(about(closed.nodes[0].client_port).await["registration"], false);
+    let closed = TestCluster::start_with(1, &["d0"], "[sessions]\ncommands_off = [14]\n").await;
+    assert_eq!(about(closed.port(0)).await["registration"], false);
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,7 +157,7 @@ async fn page_can_be_disabled() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();
     cluster.run_all().await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     assert_eq!(http::get(port, "/chat").await.unwrap().0, 404);
     assert_eq!(http::get(port, "/chat/app.js").await.unwrap().0, 404);
     let (code, start) = http::get(port, "/").await.unwrap();

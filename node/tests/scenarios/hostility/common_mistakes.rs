@@ -3,11 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
+use crate::support::people::PRIVATE;
+use crate::support::person::business_request;
 use crate::support::raw::{self, Raw};
 use bytes::Bytes;
 use tim_wire::frame::client_frame;
 use tim_wire::structs::{business, message_kind, operation};
-use tim_wire::{Command, Encoding, Tid, TimAck, TimMessage, TimReq, WireStruct};
+use tim_wire::{Command, Encoding, Tid, TimAck, TimMessage, WireStruct};
 
 /// Small, so that an oversized frame fits into a socket's buffers.
 const FRAME_BYTES_MAX: usize = 4_096;
@@ -30,14 +32,6 @@ fn says(ack: &TimAck, expected: &Answer) {
     assert!(!ack.ok && text.starts_with("TIM-"), "{text}");
     for told in expected.told {
         assert!(text.contains(told), "{told:?} is not in {text:?}");
-    }
-}
-
-fn business(rtype: i32, node: &str) -> TimReq {
-    TimReq {
-        rtype: Some(rtype),
-        node: Some(node.to_owned()),
-        ..TimReq::default()
     }
 }
 
@@ -96,7 +90,10 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
     vec![
         // A friend request without its text, which may be empty but not absent.
         (
-            thrift(Command::Business, &business(business::ADD_ROSTER, stranger)),
+            thrift(
+                Command::Business,
+                &business_request(business::ADD_ROSTER, stranger, None),
+            ),
             answer(4104, ["request.reqStr: missing", "it may be empty"]),
         ),
         // A revocation by `id` instead of `mid`.
@@ -122,19 +119,13 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
 
 #[tokio::test(start_paused = true)]
 async fn errors_for_common_mistakes_state_cause_and_remedy() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");
-    cluster.run_all().await;
-    let port = cluster.nodes[0].client_port;
+    let extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
+    let port = cluster.port(0);
     let (_, bob) = cluster.friends("alice", "bob").await;
     let stranger = cluster.register(0, "carol").await;
     let mut founder = cluster.login(0, "carol").await;
-    let topic = TimReq {
-        req_int: Some(1),
-        ..business(business::NEW_ROOM, "the topic")
-    };
-    founder.send_struct(Command::Business, &topic).await;
-    let room = founder.ack(Command::Business).await.n.unwrap();
+    let room = founder.new_room(PRIVATE, &[]).await;
     let mut alice = cluster.login(0, "alice").await;
     let mistakes = wrong_messages(&bob, &stranger, &room)
         .into_iter()

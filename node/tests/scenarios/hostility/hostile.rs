@@ -3,14 +3,15 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::person::{DIRECT_HISTORY, history, password_change};
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::{TestCluster, http, loud_lines};
 use bytes::Bytes;
 use std::time::Duration;
 use tim_wire::frame::{client_frame, empty_client_frame};
-use tim_wire::structs::{business, node_kind, operation};
-use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, WireStruct};
+use tim_wire::structs::{node_kind, operation};
+use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, WireStruct};
 use tokio::sync::{mpsc, oneshot};
 
 /// A node with two friends whose chat must stay undisturbed.
@@ -23,9 +24,7 @@ struct Peaceful {
 
 impl Peaceful {
     async fn begin(extra: &str) -> Self {
-        let mut cluster = TestCluster::prepare(1, &["d0"]);
-        cluster.extra = extra.to_owned();
-        cluster.run_all().await;
+        let cluster = TestCluster::start_with(1, &["d0"], extra).await;
         let (_, bob_id) = cluster.friends("alice", "bob").await;
         cluster.register(0, "mallory").await;
         let alice = cluster.login(0, "alice").await;
@@ -40,13 +39,13 @@ impl Peaceful {
     }
 
     fn port(&self) -> u16 {
-        self.cluster.nodes[0].client_port
+        self.cluster.port(0)
     }
 
     /// Checks that a message from Alice reaches Bob.
     async fn chats(&mut self, text: &str) {
         self.alice.say(&self.bob_id, text).await;
-        assert_eq!(self.bob.message().await.data_string.as_deref(), Some(text));
+        assert_eq!(self.bob.text().await, text);
         self.alice.message().await;
     }
 
@@ -269,8 +268,12 @@ async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
         extra: Some(keys().map(|key| (key, Bytes::new())).collect()),
         ..TimMessage::direct(peaceful.bob_id.as_str(), operation::NORMAL)
     };
-    peaceful.alice.send_struct(Command::Message, &crowded).await;
-    let error = peaceful.alice.ack(Command::Message).await.error.unwrap();
+    let error = peaceful
+        .alice
+        .ack_of(Command::Message, &crowded)
+        .await
+        .error
+        .unwrap();
     assert_eq!(error.code, Some(4104));
     let info = error.info.unwrap();
     assert!(info.contains("send fewer entries"), "{info}");
@@ -327,13 +330,11 @@ async fn idle_unauthenticated_connection_is_evicted_at_limit() {
     assert_eq!(
         strangers.remove(0).rest().await,
         b"",
-        "nothing was asked over HTTP"
+        "it had sent no HTTP request"
     );
-    let metrics = peaceful.cluster.until(0, "/metrics", "counted", |_, body| {
-        body.contains("tim_stranger_yielded")
-    });
+    let metrics = peaceful.cluster.until_text(0, "/metrics", "tim_stranger_yielded");
     assert!(!metrics.await.contains("limits.unauthenticated_max"));
-    peaceful.chats("who is in stays in").await;
+    peaceful.chats("existing sessions continue").await;
     peaceful.nothing_is_logged();
 }
 
@@ -406,11 +407,11 @@ async fn login_beyond_the_connection_limit_is_closed() {
         code == 1013 && why.contains("limits.connections_max"),
         "{code} {why}"
     );
-    peaceful.chats("who is in stays in").await;
+    peaceful.chats("existing sessions continue").await;
     drop(sessions);
-    let metrics = peaceful.cluster.until(0, "/metrics", "counted", |_, body| {
-        body.contains("limits.connections_max")
-    });
+    let metrics = peaceful
+        .cluster
+        .until_text(0, "/metrics", "limits.connections_max");
     assert!(metrics.await.contains("tim_limit_refused"));
     peaceful.nothing_is_logged();
 }
@@ -500,7 +501,7 @@ async fn flood_is_rate_limited_with_a_retry_time_and_spares_others() {
         tokio::time::sleep(wait + Duration::from_millis(20)).await;
         mallory.say(&bob, "slowly now").await;
         let error = mallory.ack(Command::Message).await.error.unwrap();
-        assert_eq!(error.code, Some(4105), "it is heard again: {error:?}");
+        assert_eq!(error.code, Some(4105), "the rate limit has passed: {error:?}");
         refused
     });
     for number in 0..10 {
@@ -517,13 +518,7 @@ async fn burst_of_queries_is_delayed_not_refused() {
     const FRIENDS: usize = 40;
     let peaceful = Peaceful::begin("[limits]\nsession_requests_per_second = 20\n").await;
     let mut mallory = peaceful.cluster.login(0, "mallory").await;
-    let question = TimReq {
-        rtype: Some(1),
-        node: Some(peaceful.bob_id.clone()),
-        req_int: Some(0),
-        req_int2: Some(10),
-        ..TimReq::default()
-    };
+    let question = history(DIRECT_HISTORY, &peaceful.bob_id, 0, 10);
     // As webtim does after its login.
     for _ in 0..FRIENDS {
         mallory.send_struct(Command::PullMessages, &question).await;
@@ -538,11 +533,10 @@ async fn burst_of_queries_is_delayed_not_refused() {
 #[tokio::test(start_paused = true)]
 async fn query_that_would_wait_too_long_is_refused() {
     const DEVICES: usize = 12;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!(
+    let extra = format!(
         "[limits]\naccount_requests_per_second = 2\n[sessions]\nper_account_max = {DEVICES}\nper_device_class_max = {DEVICES}\n"
     );
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let mallory = cluster.register(0, "mallory").await;
     let mut devices = Vec::new();
     for _ in 0..DEVICES {
@@ -634,10 +628,7 @@ async fn node_stops_reading_from_a_client_that_does_not_read() {
     peaceful.chats("undisturbed").await;
     // Once the client reads, every frame that was sent completely has its response.
     for _ in 0..sent {
-        assert_eq!(
-            mallory.ack(Command::Message).await.error.unwrap().code,
-            Some(4104)
-        );
+        assert_eq!(mallory.error_code(Command::Message).await, 4104);
     }
     peaceful.nothing_is_logged();
 }
@@ -651,12 +642,7 @@ async fn password_change_attempts_share_the_failed_login_limit() {
         ("another guess", &[5104][..]),
         ("secret", &[5104][..]),
     ] {
-        let change = TimReq {
-            rtype: Some(business::MODIFY_AUTH),
-            req_str: Some(guess.to_owned()),
-            req_str2: Some("mine now".to_owned()),
-            ..TimReq::default()
-        };
+        let change = password_change(Some(guess), Some("mine now"));
         found.send_struct(Command::Business, &change).await;
         for code in codes {
             let error = found.ack(Command::Business).await.error.unwrap();

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::person::{DIRECT_HISTORY, history, nodes_query, profile_change};
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::{TestCluster, http};
 use std::time::Duration;
 use tim_wire::structs::{business, node_kind, operation};
-use tim_wire::{
-    Command, Encoding, TimAck, TimMessage, TimMessageList, TimNodes, TimReq, TimUserBean, WireStruct,
-};
+use tim_wire::{Command, Encoding, TimAck, TimMessage, TimMessageList, TimNodes, TimUserBean, WireStruct};
 use tokio::time::Instant;
 
 const KIB: usize = 1 << 10;
@@ -19,7 +18,7 @@ const SMALL_FRAME: usize = 8 * KIB;
 #[tokio::test(start_paused = true)]
 async fn login_frame_limit_does_not_apply_to_pipelined_frames() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     // Some clients do not wait for the login's ack.
     let mut alice = Raw::connect(port).await;
@@ -51,7 +50,7 @@ async fn login_frame_limit_does_not_apply_to_pipelined_frames() {
 #[tokio::test(start_paused = true)]
 async fn stalled_frame_times_out() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
     let begun = Instant::now();
@@ -101,7 +100,7 @@ async fn websocket_lengths_use_the_shortest_encoding() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    let mut bob = Socket::upgraded(cluster.nodes[0].client_port).await;
+    let mut bob = Socket::upgraded(cluster.port(0)).await;
     let login = raw::auth("bob", "secret").encode_payload(Encoding::Thrift);
     bob.send_message(&[&[Command::Auth.number()][..], &login].concat())
         .await;
@@ -170,23 +169,19 @@ async fn message_is_truncated_after_a_close_with_1009() {
     sizes.dedup();
     assert_eq!(sizes, [3, 1, 2]);
     // A client that accepts large frames still finds it in history.
-    let request = TimReq {
-        rtype: Some(1),
-        node: Some(alice_id),
-        req_int: Some(0),
-        req_int2: Some(10),
-        ..TimReq::default()
-    };
+    let request = history(DIRECT_HISTORY, &alice_id, 0, 10);
     let page = cluster.login(0, "bob").await.pull(&request).await;
     assert_eq!(page.len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn message_is_skipped_after_repeated_closes_with_1009() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra =
-        "[sessions]\nlogin_interval_seconds = 0\n[limits]\natim_frame_bytes_max = 32768\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(
+        1,
+        &["d0"],
+        "[sessions]\nlogin_interval_seconds = 0\n[limits]\natim_frame_bytes_max = 32768\n",
+    )
+    .await;
     talk(&cluster, &[1, 20, 2]).await;
     let mut sizes = read_in_small_frames(&cluster, SMALL_FRAME).await;
     sizes.dedup();
@@ -201,13 +196,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     // Pages as webtim does, from the lowest `mid` that it has.
     let (mut oldest, mut sizes) = (0, Vec::new());
     loop {
-        let request = TimReq {
-            rtype: Some(1),
-            node: Some(alice_id.clone()),
-            req_int: Some(oldest),
-            req_int2: Some(100),
-            ..TimReq::default()
-        };
+        let request = history(DIRECT_HISTORY, &alice_id, oldest, 100);
         let page = bob.pull(&request).await;
         let texts = page.iter().filter_map(|message| message.data_string.as_ref());
         let bytes: usize = texts.map(String::len).sum();
@@ -240,13 +229,8 @@ async fn many_profiles_are_returned_in_small_frames() {
         nick_name: Some("n".repeat(10 * KIB)),
         ..TimUserBean::default()
     };
-    let change = TimNodes {
-        ntype: node_kind::MODIFY_USER,
-        usermap: Some([(String::new(), profile)].into()),
-        ..TimNodes::default()
-    };
-    client.send_struct(Command::Nodes, &change).await;
-    assert!(client.ack(Command::Nodes).await.ok);
+    let change = profile_change(profile);
+    client.accepted(Command::Nodes, &change).await;
     // As many IDs as a large room has members. Most have no profile.
     let strangers = (0..5_000).map(|number| format!("nobody{number}"));
     let query = TimNodes {
@@ -282,7 +266,7 @@ async fn many_profiles_are_returned_in_small_frames() {
 
 /// Logs in with a client that behaves like atim.
 async fn like_atim(cluster: &TestCluster, name: &str) -> Raw {
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut client = Raw::connect(cluster.port(0)).await;
     client.is_like_atim = true;
     client.login(name, "secret").await;
     client
@@ -298,13 +282,8 @@ async fn atim_client_never_gets_a_large_frame() {
         cover: Some("picture".repeat(2 * KIB)),
         ..TimUserBean::default()
     };
-    let change = TimNodes {
-        ntype: node_kind::MODIFY_USER,
-        usermap: Some([(String::new(), profile)].into()),
-        ..TimNodes::default()
-    };
-    alice.send_struct(Command::Nodes, &change).await;
-    assert!(alice.ack(Command::Nodes).await.ok);
+    let change = profile_change(profile);
+    alice.accepted(Command::Nodes, &change).await;
 
     let mut bob = like_atim(&cluster, "bob").await;
     let kibibytes = |messages: &[TimMessage]| -> Vec<Option<usize>> {
@@ -316,22 +295,12 @@ async fn atim_client_never_gets_a_large_frame() {
     let bob_id = &waited[0].to_tid.as_ref().unwrap().node;
     alice.say(bob_id, &"x".repeat(30 * KIB)).await;
     assert_eq!(kibibytes(&[bob.message().await]), [Some(1)]);
-    let request = TimReq {
-        rtype: Some(1),
-        node: Some(alice_id.clone()),
-        req_int: Some(0),
-        req_int2: Some(10),
-        ..TimReq::default()
-    };
+    let request = history(DIRECT_HISTORY, &alice_id, 0, 10);
     assert_eq!(
         kibibytes(&bob.pull(&request).await),
         [Some(1), Some(2), Some(1), Some(1)]
     );
-    let query = TimNodes {
-        ntype: node_kind::USER_INFO,
-        nodelist: Some(vec![alice_id.clone()]),
-        ..TimNodes::default()
-    };
+    let query = nodes_query(node_kind::USER_INFO, &[&alice_id]);
     bob.send_struct(Command::Nodes, &query).await;
     let frame = bob.frame(Command::Nodes).await;
     let told = TimNodes::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
@@ -342,26 +311,15 @@ async fn atim_client_never_gets_a_large_frame() {
 #[tokio::test(start_paused = true)]
 async fn long_list_is_returned_in_small_frames() {
     const NAMES: usize = 300;
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
-    cluster.run_all().await;
+    let cluster =
+        TestCluster::start_with(1, &["d0"], "[accounts]\nids = \"names\"\nusers = \"anyone\"\n").await;
     let mut client = like_atim(&cluster, "alice").await;
     let mut blocked: Vec<String> = (0..NAMES).map(|number| format!("{number:050}")).collect();
     for node in &blocked {
-        let block = TimReq {
-            rtype: Some(business::BLOCK_ROSTER),
-            node: Some(node.clone()),
-            ..TimReq::default()
-        };
-        client.send_struct(Command::Business, &block).await;
-        assert!(client.ack(Command::Business).await.ok);
+        client.performs(business::BLOCK_ROSTER, node, None).await;
     }
-    let list = TimReq {
-        rtype: Some(business::BLOCK_ROSTER_LIST),
-        ..TimReq::default()
-    };
     let mut listed = Vec::new();
-    client.send_struct(Command::Business, &list).await;
+    client.asks(business::BLOCK_ROSTER_LIST, "").await;
     while listed.len() < NAMES {
         let frame = client.frame(Command::Nodes).await;
         let nodes = TimNodes::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
@@ -389,11 +347,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     let frame = bob.frame(Command::OfflineMessages).await;
     bob.confirm(frame.sync_id.unwrap()).await;
     let next = bob.frame_where(|_| true).await;
-    assert_eq!(
-        next.command(),
-        Some(Command::OfflineEnd),
-        "no copy was on its way"
-    );
+    assert_eq!(next.command(), Some(Command::OfflineEnd), "no duplicate was sent");
     bob.ping().await;
 }
 

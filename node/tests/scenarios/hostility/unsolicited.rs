@@ -16,9 +16,8 @@ use tim_wire::{Command, Encoding, TimPresence};
 
 /// Starts a node on which Alice and Bob are friends, and Eve has no friends.
 async fn people(limits: &str) -> People {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra = format!("[limits]\n{limits}\n");
-    cluster.run_all().await;
+    let extra = format!("[limits]\n{limits}\n");
+    let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut people = People::online_at(cluster, &["eve"]).await;
     for (name, id) in [("alice", alice), ("bob", bob)] {
@@ -143,7 +142,7 @@ async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
     assert_eq!(blocked.nodelist.unwrap(), [bob]);
 
     people.log_out("bob").await;
-    let port = people.cluster.nodes[0].client_port;
+    let port = people.cluster.port(0);
     let mut client = Raw::messenger(port, "bob", None, Encoding::Json).await;
     let list = client
         .call(request(op::CONVERSATIONS))

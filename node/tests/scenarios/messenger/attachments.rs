@@ -3,28 +3,23 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::attachments::content;
 use crate::support::database::Seaweed;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{People, to_room};
 use crate::support::raw::Raw;
-use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
+use crate::support::{PATIENCE, TestCluster, eventually, http, operator, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE};
 use tim_wire::extension::{TimAttachment, TimRequest, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, TimMessage};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-
-fn content(size: usize) -> Vec<u8> {
-    let mut content = (0..=250).collect::<Vec<u8>>().repeat(size / 251 + 1);
-    content.truncate(size);
-    content
-}
 
 fn upload_request(conversation: TimRequest, size: usize) -> TimRequest {
     TimRequest {
@@ -56,17 +51,6 @@ fn carrying(mut message: TimMessage, attachment: &str) -> TimMessage {
     message
 }
 
-/// Sends a message and returns its echo.
-async fn send(client: &mut Raw, message: &TimMessage) -> TimMessage {
-    client.send_struct(Command::Message, message).await;
-    loop {
-        let echo = client.message().await;
-        if echo.od_type == message.od_type {
-            return echo;
-        }
-    }
-}
-
 async fn refusal(client: &mut Raw, message: &TimMessage) -> String {
     client.send_struct(Command::Message, message).await;
     client.ack(Command::Message).await.error.unwrap().info.unwrap()
@@ -77,13 +61,7 @@ async fn share(client: &mut Raw, port: u16, peer: &str, content: &[u8]) -> i64 {
     let upload = reserve(client, peer, content.len()).await;
     assert_eq!(put(port, &upload.path, content).await, 201);
     let message = carrying(TimMessage::direct(peer, operation::NORMAL), &upload.id);
-    send(client, &message).await.mid.unwrap()
-}
-
-async fn revoke(client: &mut Raw, peer: &str, mid: i64) {
-    let mut message = TimMessage::direct(peer, operation::REVOKE);
-    message.mid = Some(mid);
-    send(client, &message).await;
+    client.echo_of(&message).await.mid.unwrap()
 }
 
 async fn download_path(client: &mut Raw, mut request: TimRequest, mid: i64) -> String {
@@ -107,7 +85,7 @@ async fn copy(client: &mut Raw, (peer, mid): (&str, i64), own_id: &str) -> Resul
 /// Sends an upload to the sender's own conversation, and returns the message's `mid` and the path of its file.
 async fn keep(client: &mut Raw, own_id: &str, upload: &str) -> (i64, String) {
     let message = carrying(TimMessage::direct(own_id, operation::NORMAL), upload);
-    let mid = send(client, &message).await.mid.unwrap();
+    let mid = client.echo_of(&message).await.mid.unwrap();
     (
         mid,
         download_path(client, with_peer(op::DOWNLOAD, own_id), mid).await,
@@ -121,15 +99,6 @@ async fn used_bytes(client: &mut Raw) -> i64 {
         .limits
         .unwrap()
         .attachment_used_bytes
-}
-
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, poll).await.is_ok(), "{what}");
 }
 
 /// Begins a `PUT` whose body the caller writes.
@@ -159,8 +128,7 @@ async fn response(mut socket: TcpStream) -> String {
 async fn crash_and_restart_later(cluster: &mut TestCluster) {
     cluster.kill(0);
     cluster.nodes[0].clock_offset = Duration::from_hours(2);
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
 }
 
 /// Reads a file of 300,000 bytes in every way.
@@ -187,7 +155,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
         .steady()
         .with_attachments("");
     cluster.run_all().await;
-    let ports = [0, 1].map(|node| cluster.nodes[node].client_port);
+    let ports = [0, 1].map(|node| cluster.port(node));
     let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;
     let room = people.room("alice", 2).await;
     people.join("bob", &room).await;
@@ -212,8 +180,12 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
     let refused = refusal(people.at("alice"), &elsewhere).await;
     assert!(refused.starts_with("TIM-P110"), "{refused}");
 
-    let mid = send(people.at("alice"), &message).await.mid.unwrap();
-    assert_eq!(send(people.at("alice"), &message).await.mid, Some(mid), "a retry");
+    let mid = people.at("alice").echo_of(&message).await.mid.unwrap();
+    assert_eq!(
+        people.at("alice").echo_of(&message).await.mid,
+        Some(mid),
+        "a retry"
+    );
     message.id = Some(8);
     let refused = refusal(people.at("alice"), &message).await;
     assert!(refused.contains("another message"), "{refused}");
@@ -237,7 +209,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
     let path = download_path(people.at("alice"), download, mid).await;
     let mut revocation = to_room(&room, operation::REVOKE, "");
     revocation.mid = Some(mid);
-    send(people.at("alice"), &revocation).await;
+    people.at("alice").echo_of(&revocation).await;
     assert_eq!(get(ports[0], &path).await.0, 404);
     eventually("the file is deleted", async || {
         people.cluster.attachment_files().is_empty()
@@ -251,7 +223,7 @@ async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(limits);
     cluster.run_all().await;
-    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
     let mut alice = cluster.login(0, "alice").await;
 
     let held = reserve(&mut alice, &id, 200_000).await;
@@ -307,8 +279,8 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
     cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let mut it = Administered::start_on(cluster, "[accounts.deletion]\nsettle_seconds = 1").await;
-    let (port, id) = (it.cluster.nodes[0].client_port, it.register("alice").await);
-    let post = async |path: &str, body: Value| it.call(0, &it.admin, ("POST", path), body).await;
+    let (port, id) = (it.cluster.port(0), it.register("alice").await);
+    let post = async |path: &str, body: Value| it.api("POST", path, body).await;
     let uploads = format!("/accounts/{id}/attachments");
     let (code, upload) = post(
         &uploads,
@@ -321,23 +293,13 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     let (code, sent) = post(&message, json!({"peer": id})).await;
     assert_eq!((code, &sent), (200, &post(&message, json!({"peer": id})).await.1));
     let attachment = format!("/accounts/{id}/history/{id}/{}/attachment", sent["number"]);
-    let (_, old) = it.call(0, &it.admin, ("GET", &attachment), Value::Null).await;
+    let (_, old) = it.api("GET", &attachment, Value::Null).await;
 
     await_control_group(&it.cluster).await;
     let mut control = operator::connect(&it.cluster, 0).await;
-    let split = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 10_000,
-        ..Default::default()
-    };
+    let split = split_request("split", 1, 10_000);
     assert_eq!(start(&mut control, split).await, None);
-    until(&mut control, "split", |split| {
-        split.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 
     let mut alice = it.cluster.login(0, "alice").await;
     let unsent = reserve(&mut alice, &id, 3).await;
@@ -348,21 +310,19 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     })
     .await;
     crash_and_restart_later(&mut it.cluster).await;
-    let usage = async || it.call(0, &it.read, ("GET", &uploads), Value::Null).await.1;
+    let usage = async || it.get(0, &uploads).await.1;
     let is_swept = async || usage().await["usedBytes"] == 5 && it.cluster.attachment_files().len() == 1;
     eventually("only the sent file is left", is_swept).await;
 
     assert_eq!(get(port, old["path"].as_str().unwrap()).await.0, 403, "expired");
-    let (_, new) = it.call(0, &it.admin, ("GET", &attachment), Value::Null).await;
+    let (_, new) = it.api("GET", &attachment, Value::Null).await;
     let page = http::exchange(port, "GET", new["path"].as_str().unwrap(), &[])
         .await
         .unwrap();
     assert_eq!(page.body, b"<svg>");
     assert_eq!(page.headers["content-type"], "application/octet-stream");
 
-    let (code, deletion) = it
-        .call(0, &it.admin, ("DELETE", &format!("/accounts/{id}")), Value::Null)
-        .await;
+    let (code, deletion) = it.api("DELETE", &format!("/accounts/{id}"), Value::Null).await;
     assert_eq!(code, 202, "{deletion}");
     eventually("the file is deleted", async || {
         it.cluster.attachment_files().is_empty()
@@ -376,7 +336,7 @@ async fn failed_sweep_is_retried_before_its_interval_ends() {
     cluster.run_all().await;
     let id = cluster.register(0, "alice").await;
     let unsent = reserve(&mut cluster.login(0, "alice").await, &id, 3).await;
-    assert_eq!(put(cluster.nodes[0].client_port, &unsent.path, b"abc").await, 201);
+    assert_eq!(put(cluster.port(0), &unsent.path, b"abc").await, 201);
 
     let [directory, away] = ["attachments", "away"].map(|name| cluster.directory.path().join(name));
     std::fs::rename(&directory, &away).unwrap();
@@ -398,10 +358,7 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
         .with_attachments("file_bytes_max = 300000\nquota_bytes = 700000");
     let it = Administered::start_on(cluster, "").await;
     let (cluster, content) = (&it.cluster, content(300_000));
-    let (port, (alice_id, bob_id)) = (
-        cluster.nodes[0].client_port,
-        cluster.friends("alice", "bob").await,
-    );
+    let (port, (alice_id, bob_id)) = (cluster.port(0), cluster.friends("alice", "bob").await);
     let (mut alice, mut bob) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
     bob.offline().await;
     let mid = share(&mut alice, port, &bob_id, &content).await;
@@ -416,7 +373,7 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
         format!("/accounts/{bob_id}/attachment-copies"),
         json!({"peer": alice_id, "number": mid, "toPeer": bob_id}),
     );
-    let (status, second) = it.call(0, &it.admin, ("POST", &path), body).await;
+    let (status, second) = it.api("POST", &path, body).await;
     assert_eq!(status, 201, "{second}");
     assert_eq!(copy(&mut bob, (&alice_id, mid), &bob_id).await.err(), Some(4111));
     assert_eq!(
@@ -426,14 +383,14 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
     let (first_mid, _) = keep(&mut bob, &bob_id, &first.id).await;
     let (_, second_path) = keep(&mut bob, &bob_id, second["id"].as_str().unwrap()).await;
 
-    revoke(&mut bob, &bob_id, first_mid).await;
+    bob.revoke(&bob_id, first_mid).await;
     eventually("the copy is deleted", async || {
         cluster.attachment_files().len() == 2
     })
     .await;
     let original = download_path(&mut alice, with_peer(op::DOWNLOAD, &bob_id), mid).await;
     assert!(get(port, &original).await == (200, content.clone()));
-    revoke(&mut alice, &bob_id, mid).await;
+    alice.revoke(&bob_id, mid).await;
     eventually("the original is deleted", async || {
         cluster.attachment_files().len() == 1
     })
@@ -461,7 +418,7 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
         sites.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
     }
     sites.run_all().await;
-    let [east, west] = [EAST, WEST].map(|site| sites[site].nodes[0].client_port);
+    let [east, west] = [EAST, WEST].map(|site| sites[site].port(0));
     let (alice_id, bob_id) = (
         sites[WEST].register(0, "alice").await,
         sites[WEST].register(0, "bob").await,
@@ -484,7 +441,7 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     // West cannot complete its copy while a directory has the file's name.
     std::fs::create_dir_all(sites[WEST].attachment_file(&upload.id)).unwrap();
     let message = carrying(TimMessage::direct(bob_id.as_str(), operation::NORMAL), &upload.id);
-    let mid = send(&mut alice, &message).await.mid.unwrap();
+    let mid = alice.echo_of(&message).await.mid.unwrap();
     assert_eq!(bob.message().await.mid, Some(mid));
     let path = download_path(&mut bob, with_peer(op::DOWNLOAD, &alice_id), mid).await;
     assert!(get(west, &path).await == (200, content.clone()));
@@ -503,7 +460,7 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     bob.close().await;
     alice.close().await;
     sites.heal(EAST, WEST);
-    revoke(&mut sites[WEST].login(0, "alice").await, &bob_id, mid).await;
+    sites[WEST].login(0, "alice").await.revoke(&bob_id, mid).await;
     eventually("the origin deletes the file", async || {
         !sites[EAST].attachment_file(&upload.id).exists()
     })
@@ -524,7 +481,7 @@ async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
     std::fs::remove_dir_all(&directory).unwrap();
     std::fs::write(&directory, "not a directory").unwrap();
 
-    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
     let mut alice = cluster.login(0, "alice").await;
     let upload = reserve(&mut alice, &id, 1).await;
     let mut socket = begin_put(port, &upload.path, "Content-Length: 1").await;
@@ -573,15 +530,9 @@ async fn s3_copies_in_bounded_memory(
         "{before} KiB grew to {peak} KiB"
     );
     let (mid, path) = keep(alice, id, &copied.id).await;
-    let tail = http::exchange(
-        cluster.nodes[0].client_port,
-        "GET",
-        &path,
-        &[("Range", "bytes=-1000000")],
-    )
-    .await;
+    let tail = http::exchange(cluster.port(0), "GET", &path, &[("Range", "bytes=-1000000")]).await;
     assert!(tail.unwrap().body == end);
-    revoke(alice, id, mid).await;
+    alice.revoke(id, mid).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -609,7 +560,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
             !is_reported(code, status)
         })
         .await;
-    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
     let mut alice = cluster.login(0, "alice").await;
 
     let (megabyte, before) = (content(1_000_000), cluster.anonymous_kib(0));
@@ -631,7 +582,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
 
     let mut alice = cluster.login(0, "alice").await;
     let message = carrying(TimMessage::direct(&id, operation::NORMAL), &upload.id);
-    let mid = send(&mut alice, &message).await.mid.unwrap();
+    let mid = alice.echo_of(&message).await.mid.unwrap();
     let path = download_path(&mut alice, with_peer(op::DOWNLOAD, &id), mid).await;
     let tail = http::exchange(port, "GET", &path, &[("Range", "bytes=-6000000")]).await;
     assert!(tail.unwrap().body == megabyte.repeat(6));
@@ -643,7 +594,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
         &megabyte,
     ))
     .await;
-    revoke(&mut alice, &id, mid).await;
+    alice.revoke(&id, mid).await;
     eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
 
     for crashes in [false, true] {
@@ -661,13 +612,13 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
 async fn settled_upload(cluster: &TestCluster, client: &mut Raw, own_id: &str) -> TcpStream {
     const SENT: usize = 12_000_000;
     let received = async || -> usize {
-        let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+        let metrics = cluster.metrics(0).await;
         let is_received = |line: &&str| line.starts_with("tim_attachment_io") && line.contains("receive");
         let line = metrics.lines().find(is_received).unwrap();
         line.rsplit(' ').next().unwrap().parse().unwrap()
     };
     let before = received().await;
-    let socket = partial_upload(client, cluster.nodes[0].client_port, own_id, SENT).await;
+    let socket = partial_upload(client, cluster.port(0), own_id, SENT).await;
     eventually("the node has read it", async || received().await == before + SENT).await;
     socket
 }

@@ -17,11 +17,7 @@ use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, Token};
 
 /// Returns the session and its offline messages' texts, or the error code.
 async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
-    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
-    client.send_struct(Command::Auth, auth).await;
-    if let Some(error) = client.login_answer().await.error {
-        return Err(error.code.unwrap());
-    }
+    let mut client = cluster.try_login(node, auth).await?;
     let offline = client.offline().await.into_iter();
     let messages = offline.filter(|message| message.od_type == operation::NORMAL);
     Ok((
@@ -77,7 +73,7 @@ async fn each_device_receives_every_message_until_it_is_removed() {
     assert!(phone.ack(Command::Logout).await.ok);
     laptop.ping().await;
     let path = format!("/accounts/{alice}/sessions");
-    let (_, online) = it.call(0, &it.read, ("GET", &path), Value::Null).await;
+    let (_, online) = it.get(0, &path).await;
     assert_eq!(online["sessions"][0]["deviceClass"], 1);
     let invalid = messenger_auth("alice", Some(""));
     assert_eq!(log_in(cluster, 0, &invalid).await.err(), Some(4104));
@@ -100,7 +96,7 @@ async fn each_device_receives_every_message_until_it_is_removed() {
 
 async fn token_is_bound_to_its_device(it: &Administered) {
     let (cluster, carol) = (&it.cluster, it.register("carol").await);
-    let (port, password) = (cluster.nodes[0].client_port, raw::auth("carol", "secret"));
+    let (port, password) = (cluster.port(0), raw::auth("carol", "secret"));
     let token = raw::post(port, Command::Token, Encoding::Thrift, &password)
         .await
         .n;
@@ -114,7 +110,7 @@ async fn token_is_bound_to_its_device(it: &Administered) {
     drop(log_in(cluster, 1, &on("web")).await.unwrap());
 
     let path = format!("/accounts/{carol}/devices");
-    let (_, listed) = it.call(0, &it.read, ("GET", &path), Value::Null).await;
+    let (_, listed) = it.get(0, &path).await;
     let web = &listed["devices"][0];
     assert_eq!((&web["id"], &web["deviceClass"]), (&json!("web"), &json!(1)));
     for (token, id, status) in [

@@ -7,18 +7,19 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
+use crate::support::person::direct;
 use crate::support::raw::Raw;
-use crate::support::repartition::{await_control_group, start, until};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
 use crate::support::{PATIENCE, TestCluster, http, operator};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_store::Annotated;
 use tim_wire::extension::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
-use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimMessage, TimReq};
+use tim_wire::structs::operation;
+use tim_wire::{Command, Encoding};
 use tokio::time::Instant;
 
 const CONTENT: &[u8] = b"the content of the file";
@@ -50,7 +51,7 @@ async fn end_grace_period(cluster: &TestCluster, owner: &AccountId) {
     }
 }
 
-async fn eventually<T: PartialEq + std::fmt::Debug>(expected: T, mut read: impl AsyncFnMut() -> T) {
+async fn eventually_equals<T: PartialEq + std::fmt::Debug>(expected: T, mut read: impl AsyncFnMut() -> T) {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let found = read().await;
@@ -74,9 +75,8 @@ struct User {
 
 impl User {
     async fn login(cluster: &TestCluster, name: &str, friend: &str) -> Self {
-        let port = cluster.nodes[0].client_port;
-        let mut client = Raw::messenger(port, name, None, Encoding::Thrift).await;
-        client.offline().await;
+        let port = cluster.port(0);
+        let client = Raw::online(port, name, None, Encoding::Thrift).await;
         let friend = friend.to_owned();
         Self { client, port, friend }
     }
@@ -88,27 +88,9 @@ impl User {
         }
     }
 
-    fn message(&self, od_type: i8, mid: Option<i64>, text: &str) -> TimMessage {
-        TimMessage {
-            mid,
-            data_string: Some(text.to_owned()),
-            ..TimMessage::direct(&self.friend, od_type)
-        }
-    }
-
-    /// Returns the `mid` of the echo. Every text is used only once.
-    async fn submit(&mut self, message: TimMessage) -> i64 {
-        self.client.send_struct(Command::Message, &message).await;
-        loop {
-            let echo = self.client.message().await;
-            if echo.data_string == message.data_string {
-                return echo.mid.unwrap();
-            }
-        }
-    }
-
     async fn send(&mut self, od_type: i8, mid: Option<i64>, text: &str) -> i64 {
-        self.submit(self.message(od_type, mid, text)).await
+        let message = direct(&self.friend, od_type, mid, text);
+        self.client.echo_of(&message).await.mid.unwrap()
     }
 
     async fn send_file(&mut self, text: &str) -> i64 {
@@ -123,9 +105,9 @@ impl User {
             .await
             .unwrap();
         assert_eq!(code, 201);
-        let mut message = self.message(operation::NORMAL, None, text);
+        let mut message = direct(&self.friend, operation::NORMAL, None, text);
         message.extend = Some([(message::ATTACHMENT.to_owned(), attachment.id)].into());
-        self.submit(message).await
+        self.client.echo_of(&message).await.mid.unwrap()
     }
 
     async fn download(&mut self, mid: i64) -> Vec<u8> {
@@ -174,18 +156,7 @@ impl User {
 
     /// Creates a room with hidden history in which the friend is muted.
     async fn moderated_room(&mut self) -> String {
-        let mut business = TimReq {
-            rtype: Some(business::NEW_ROOM),
-            node: Some("topic".to_owned()),
-            req_int: Some(PRIVATE),
-            ..TimReq::default()
-        };
-        self.client.send_struct(Command::Business, &business).await;
-        let room = self.client.ack(Command::Business).await.n.unwrap();
-        (business.rtype, business.req_int) = (Some(business::PULL_ROOM), None);
-        (business.node, business.node2) = (Some(room.clone()), Some(self.friend.clone()));
-        self.client.send_struct(Command::Business, &business).await;
-        assert!(self.client.ack(Command::Business).await.ok);
+        let room = self.client.new_room(PRIVATE, &[&self.friend]).await;
         let mute = TimRequest {
             account: Some(self.friend.clone()),
             seconds: Some(3_600),
@@ -202,14 +173,11 @@ impl User {
 
     async fn assert_muted_in(&mut self, room: &str) {
         let is_hidden = async || self.listed(true).await.and_then(|room| room.history_hidden);
-        eventually(Some(true), is_hidden).await;
+        eventually_equals(Some(true), is_hidden).await;
         assert!(self.listed(true).await.unwrap().muted_until.is_some());
         let message = to_room(room, operation::NORMAL, "refused");
         self.client.send_struct(Command::Message, &message).await;
-        assert_eq!(
-            self.client.ack(Command::Message).await.error.unwrap().code,
-            Some(4105)
-        );
+        assert_eq!(self.client.error_code(Command::Message).await, 4105);
     }
 }
 
@@ -243,21 +211,11 @@ async fn messenger_state_survives_a_split() {
     let room = alice.moderated_room().await;
 
     let mut control = operator::connect(&cluster, 0).await;
-    let split = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 60_000,
-        ..Default::default()
-    };
+    let split = split_request("split", 1, 60_000);
     assert_eq!(start(&mut control, split).await, None);
     bob.set_preferences(None, Some(true)).await;
     alice.send(message::EDIT, Some(mid), "moved").await;
-    until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 
     assert_eq!(bob.history().await, "moved +1");
     assert_eq!(bob.state().await, Some((Some(mid), true, true)));
@@ -296,9 +254,9 @@ async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     bob.set_preferences(Some(false), Some(true)).await;
     deployment.heal(EAST, WEST);
     for user in [&mut alice, &mut bob] {
-        eventually("second, east west".to_owned(), async || user.history().await).await;
+        eventually_equals("second, east west".to_owned(), async || user.history().await).await;
     }
-    eventually(Some(second), async || {
+    eventually_equals(Some(second), async || {
         alice.listed(false).await.unwrap().peer_read_mid
     })
     .await;
@@ -313,10 +271,10 @@ async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     let mut bob = User::login(&deployment[WEST], "bob", &alice_id).await;
     assert_eq!(bob.state().await, Some((Some(first), true, false)));
     deployment.reconnect(WEST);
-    eventually(Some((Some(second), false, true)), async || bob.state().await).await;
+    eventually_equals(Some((Some(second), false, true)), async || bob.state().await).await;
     let is_chat = |event: &TimEvent| event.kind == event::CHANGED && event.peer.is_some();
     bob.client.event_where(is_chat).await;
-    eventually("second, east west".to_owned(), async || bob.history().await).await;
+    eventually_equals("second, east west".to_owned(), async || bob.history().await).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -340,16 +298,16 @@ async fn retention_and_account_deletion_remove_messenger_state() {
     let of_bob = bob.send(operation::NORMAL, None, "of bob").await;
     alice.send(message::REACTION, Some(of_bob), "like").await;
     alice.mark_read(of_bob).await;
-    eventually("of bob like, of alice".to_owned(), async || bob.history().await).await;
+    eventually_equals("of bob like, of alice".to_owned(), async || bob.history().await).await;
     assert!(!is_annotated(old).await);
     let expired = bob.client.try_call(bob.request(op::DOWNLOAD, Some(old))).await;
     assert!(expired.error.is_some());
     end_grace_period(&it.cluster, &alice_id).await;
-    eventually(1, async || it.cluster.attachment_files().len()).await;
+    eventually_equals(1, async || it.cluster.attachment_files().len()).await;
     assert_eq!(bob.download(of_alice).await, CONTENT);
 
     let path = format!("/accounts/{}", alice_id.as_str());
-    assert_eq!(it.call(0, &it.admin, ("DELETE", &path), Value::Null).await.0, 202);
+    assert_eq!(it.api("DELETE", &path, Value::Null).await.0, 202);
     let readers = async || {
         database
             .receipts(epoch, &conversation, None, 10)
@@ -358,8 +316,8 @@ async fn retention_and_account_deletion_remove_messenger_state() {
             .receipts
             .len()
     };
-    eventually(1, readers).await;
+    eventually_equals(1, readers).await;
     assert_eq!(bob.history().await, "of bob");
     assert!(!is_annotated(of_alice).await && !is_annotated(of_bob).await);
-    eventually(0, async || it.cluster.attachment_files().len()).await;
+    eventually_equals(0, async || it.cluster.attachment_files().len()).await;
 }

@@ -4,15 +4,15 @@
 
 use crate::support::administered::Administered;
 use crate::support::messenger::{in_room, request, with_peer};
-use crate::support::people::to_room;
+use crate::support::people::{OPEN, to_room};
 use crate::support::raw::Raw;
-use crate::support::repartition::{await_control_group, start, until};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
 use crate::support::{TestCluster, operator};
 use serde_json::{Value, json};
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::extension::{TimConversation, TimRequest, TimResponse, contact, message, op};
-use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimMessage, TimReq};
+use tim_wire::structs::operation;
+use tim_wire::{Command, Encoding, TimMessage};
 
 /// An account, its session and its latest sync token.
 struct User {
@@ -24,8 +24,7 @@ struct User {
 impl User {
     async fn new(site: &Administered, name: &str, encoding: Encoding) -> Self {
         let id = site.register(name).await;
-        let mut session = Raw::messenger(site.cluster.nodes[0].client_port, name, None, encoding).await;
-        session.offline().await;
+        let session = Raw::online(site.cluster.port(0), name, None, encoding).await;
         Self {
             id,
             session,
@@ -67,12 +66,7 @@ impl User {
         self.session
             .send_struct(Command::Message, &TimMessage { id, ..message })
             .await;
-        loop {
-            let echo = self.session.message().await;
-            if echo.id == id {
-                return echo.mid.unwrap();
-            }
-        }
+        self.session.skip_to(|echo| echo.id == id).await.mid.unwrap()
     }
 
     async fn error(&mut self, request: TimRequest) -> String {
@@ -125,7 +119,7 @@ fn shown(conversation: &TimConversation) -> (Option<&str>, i32) {
 }
 
 async fn administer(site: &Administered, method: &str, path: &str, body: Value) -> Value {
-    let (status, response) = site.call(0, &site.admin, (method, path), body).await;
+    let (status, response) = site.api(method, path, body).await;
     assert!((200..300).contains(&status), "{method} {path}: {response}");
     response
 }
@@ -156,7 +150,7 @@ async fn invisible_entries_do_not_reorder_the_list() {
     let bob = site.register("bob").await;
     let mut rooms = Vec::new();
     for number in 0..12 {
-        let room = open_room(&mut alice).await;
+        let room = alice.session.new_room(OPEN, &[]).await;
         if number % 3 != 0 {
             alice.send(to_room(&room, operation::NORMAL, "text")).await;
         }
@@ -184,17 +178,6 @@ async fn invisible_entries_do_not_reorder_the_list() {
         }
         assert_eq!(after, before.iter().map(place).collect::<Vec<_>>(), "{limit}");
     }
-}
-
-async fn open_room(founder: &mut User) -> String {
-    let create = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("topic".to_owned()),
-        req_int: Some(crate::support::people::OPEN),
-        ..TimReq::default()
-    };
-    founder.session.send_struct(Command::Business, &create).await;
-    founder.session.ack(Command::Business).await.n.unwrap()
 }
 
 async fn friend_requests(site: &Administered, alice: &mut User, bob: &mut User) {
@@ -283,7 +266,7 @@ async fn read_positions(alice: &mut User, bob: &mut User) {
 
 /// Returns a room whose only member is alice.
 async fn rooms(site: &Administered, alice: &mut User, bob: &mut User) -> String {
-    let room = open_room(alice).await;
+    let room = alice.session.new_room(OPEN, &[]).await;
     let earlier = alice.send(to_room(&room, operation::NORMAL, "earlier")).await;
     let membership = format!("/accounts/{}/rooms/{room}", bob.id);
     administer(site, "PUT", &membership, Value::Null).await;
@@ -343,19 +326,9 @@ async fn paging_across_a_split(site: &Administered, alice: &mut User, room: &str
 
     await_control_group(&site.cluster).await;
     let mut control = operator::connect(&site.cluster, 0).await;
-    let split = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 60_000,
-        ..Default::default()
-    };
+    let split = split_request("split", 1, 60_000);
     assert_eq!(start(&mut control, split).await, None);
-    until(&mut control, "split", |split| {
-        split.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 
     let (rest, _) = alice.sync().await;
     let rest: Vec<_> = rest
@@ -446,8 +419,7 @@ async fn block_hides_receipts(site: &Administered, alice: &mut User, bob: &mut U
 async fn admin_api_pages_forwards_searches_clears_and_hides() {
     let site = Administered::start(1, "").await;
     let (alice, bob) = site.cluster.friends("alice", "bob").await;
-    let mut sender = Raw::messenger(site.cluster.nodes[0].client_port, "bob", None, Encoding::Json).await;
-    sender.offline().await;
+    let mut sender = Raw::online(site.cluster.port(0), "bob", None, Encoding::Json).await;
     let mut mids = Vec::new();
     for text in ["one", "two"] {
         sender.say(&alice, text).await;

@@ -6,6 +6,7 @@ use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::to_room;
+use crate::support::person::{Person, direct};
 use crate::support::raw::Raw;
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use tim_wire::extension::message::{ATTACHMENT_NAME, CONTENT_WITHHELD, EDIT, REAC
 use tim_wire::extension::{self, TimHistoryItem, TimRequest, TimResponse, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
-use tim_wire::{Command, Encoding, TimMessage, TimReq, WireStruct};
+use tim_wire::{Command, Encoding, TimMessage, WireStruct};
 
 /// Alice (JSON) and Bob (Thrift) have opted in, and Carol has not. Alice is the founder of the room that all three are in.
 struct Scene {
@@ -24,74 +25,49 @@ struct Scene {
     room: String,
 }
 
-struct Person {
-    id: String,
-    client: Raw,
-}
-
 impl Person {
-    /// Sends a message and returns its echo.
-    async fn send(&mut self, message: &TimMessage) -> TimMessage {
-        self.client.send_struct(Command::Message, message).await;
-        let echo = self.client.message().await;
+    /// Sends a message and returns its echo, which must be the next message.
+    async fn submit(&mut self, message: &TimMessage) -> TimMessage {
+        self.send_struct(Command::Message, message).await;
+        let echo = self.message().await;
         assert_eq!(echo.od_type, message.od_type, "{echo:?}");
         echo
     }
 
-    async fn error_code(&mut self, message: &TimMessage) -> Option<i32> {
-        self.client.send_struct(Command::Message, message).await;
-        self.client.ack(Command::Message).await.error.unwrap().code
-    }
-
     /// Asserts the `odType`, `mid` and text of the next message.
     async fn receives(&mut self, od_type: i8, mid: Option<i64>, text: Option<&str>) -> TimMessage {
-        let message = self.client.message().await;
+        let message = self.message().await;
         let received = (message.od_type, message.mid, message.data_string.as_deref());
         assert_eq!(received, (od_type, mid, text));
         message
     }
 
     async fn history(&mut self, request: TimRequest) -> Vec<TimHistoryItem> {
-        self.client.call(request).await.messages.unwrap()
+        self.call(request).await.messages.unwrap()
     }
 
     /// Returns the texts of command 21.
     async fn pulled(&mut self, rtype: i32, node: &str) -> Vec<String> {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: Some(node.to_owned()),
-            req_int: Some(0),
-            req_int2: Some(100),
-            ..TimReq::default()
-        };
-        let messages = self.client.pull(&request).await.into_iter();
+        let messages = self.newest(rtype, node, 100).await.into_iter();
         messages.map(|message| message.data_string.unwrap()).collect()
-    }
-}
-
-fn direct(to: &str, od_type: i8, mid: Option<i64>, text: &str) -> TimMessage {
-    TimMessage {
-        mid,
-        data_string: Some(text.to_owned()),
-        ..TimMessage::direct(to, od_type)
     }
 }
 
 impl Scene {
     async fn start() -> Self {
         let admin = Administered::start_steady(2, "[accounts]\nstrangers_may_write = true").await;
-        let [first, second] = [0, 1].map(|node| admin.cluster.nodes[node].client_port);
+        let [first, second] = [0, 1].map(|node| admin.cluster.port(node));
         let alice = Person {
             id: admin.register("alice").await,
-            client: Raw::messenger(first, "alice", None, Encoding::Json).await,
+            raw: Raw::messenger(first, "alice", None, Encoding::Json).await,
         };
         let bob = Person {
             id: admin.register("bob").await,
-            client: Raw::messenger(second, "bob", None, Encoding::Thrift).await,
+            raw: Raw::messenger(second, "bob", None, Encoding::Thrift).await,
         };
         let carol = Person {
             id: admin.register("carol").await,
-            client: admin.cluster.login(1, "carol").await,
+            raw: admin.cluster.login(1, "carol").await,
         };
         let mut scene = Self {
             admin,
@@ -109,15 +85,15 @@ impl Scene {
             let path = format!("/rooms/{}/members/{member}", scene.room);
             scene.api("PUT", &path, Value::Null, 204).await;
         }
-        scene.alice.client.offline().await;
+        scene.alice.raw.offline().await;
         for member in [&mut scene.bob, &mut scene.carol] {
-            member.client.notice(business::PULL_ROOM).await;
+            member.raw.notice(business::PULL_ROOM).await;
         }
         scene
     }
 
     async fn api(&self, method: &str, path: &str, body: Value, status: u16) -> Value {
-        let (actual, response) = self.admin.call(0, &self.admin.admin, (method, path), body).await;
+        let (actual, response) = self.admin.api(method, path, body).await;
         assert_eq!(actual, status, "{method} {path}: {response}");
         response
     }
@@ -132,7 +108,7 @@ impl Scene {
     /// Bob sends a message to the room, which the others receive next.
     async fn bob_says(&mut self, od_type: i8, text: &str) -> Option<i64> {
         let message = self.to_room(od_type, None, text);
-        let mid = self.bob.send(&message).await.mid;
+        let mid = self.bob.submit(&message).await.mid;
         for member in [&mut self.alice, &mut self.carol] {
             member.receives(od_type, mid, Some(text)).await;
         }
@@ -141,7 +117,7 @@ impl Scene {
 
     async fn all_receive_revoke(&mut self, mid: Option<i64>) {
         for member in [&mut self.alice, &mut self.bob, &mut self.carol] {
-            let revoke = member.client.message().await;
+            let revoke = member.raw.message().await;
             assert_eq!((revoke.od_type, revoke.mid), (REVOKE, mid));
         }
     }
@@ -170,17 +146,18 @@ async fn direct_edits_and_reactions(scene: &mut Scene) {
         ),
         ..direct(&bob.id, NORMAL, None, "helo")
     };
-    let mid = alice.send(&reply).await.mid;
+    let mid = alice.submit(&reply).await.mid;
     let extend = bob.receives(NORMAL, mid, Some("helo")).await.extend;
     assert_eq!(extend, Some([(REPLY_TO.to_owned(), "1".to_owned())].into()));
-    let edit = alice.send(&direct(&bob.id, EDIT, mid, "hello")).await;
+    let edit = alice.submit(&direct(&bob.id, EDIT, mid, "hello")).await;
     bob.receives(EDIT, mid, Some("hello")).await;
     assert_eq!(
-        bob.error_code(&direct(&alice.id, EDIT, mid, "mine")).await,
-        Some(4105)
+        bob.is_refused(Command::Message, &direct(&alice.id, EDIT, mid, "mine"))
+            .await,
+        4105
     );
     for text in ["👎", "👍"] {
-        bob.send(&direct(&alice.id, REACTION, mid, text)).await;
+        bob.submit(&direct(&alice.id, REACTION, mid, text)).await;
         alice.receives(REACTION, mid, Some(text)).await;
     }
 
@@ -230,15 +207,15 @@ async fn direct_edits_and_reactions(scene: &mut Scene) {
 
 async fn message_to_oneself(Scene { alice, .. }: &mut Scene) {
     let id = alice.id.clone();
-    let mid = alice.send(&direct(&id, NORMAL, None, "milk")).await.mid;
-    alice.send(&direct(&id, EDIT, mid, "oat milk")).await;
+    let mid = alice.submit(&direct(&id, NORMAL, None, "milk")).await.mid;
+    alice.submit(&direct(&id, EDIT, mid, "oat milk")).await;
     assert_eq!(alice.pulled(1, &id).await, ["oat milk"]);
 }
 
 async fn room_edits_and_reactions(scene: &mut Scene) {
     let mid = scene.bob_says(NORMAL, "at 8").await;
     let edit = scene.to_room(EDIT, mid, "at 9");
-    scene.bob.send(&edit).await;
+    scene.bob.submit(&edit).await;
     scene.alice.receives(EDIT, mid, Some("at 9")).await;
     let path = format!(
         "/accounts/{}/rooms/{}/history/{}",
@@ -258,19 +235,14 @@ async fn room_edits_and_reactions(scene: &mut Scene) {
     let history = scene.carol.history(in_room(op::HISTORY, &scene.room)).await;
     assert_eq!(history[0].reactions.as_ref().unwrap()[0].account, scene.carol.id);
     let reaction = scene.to_room(REACTION, mid, "-");
-    assert_eq!(scene.carol.error_code(&reaction).await, Some(4104));
+    assert_eq!(scene.carol.is_refused(Command::Message, &reaction).await, 4104);
 }
 
 async fn deleting_and_muting(scene: &mut Scene) {
     let mid = scene.bob_says(NORMAL, "spam").await;
     let revoke = scene.to_room(REVOKE, mid, "");
-    assert_eq!(scene.carol.error_code(&revoke).await, Some(4105));
-    scene
-        .alice
-        .client
-        .send_struct(Command::RevokeMessage, &revoke)
-        .await;
-    assert!(scene.alice.client.ack(Command::RevokeMessage).await.ok);
+    assert_eq!(scene.carol.is_refused(Command::Message, &revoke).await, 4105);
+    scene.alice.raw.accepted(Command::RevokeMessage, &revoke).await;
     scene.all_receive_revoke(mid).await;
     let mid = scene.bob_says(NORMAL, "more spam").await;
     let path = format!("/rooms/{}/history/{}", scene.room, mid.unwrap());
@@ -283,9 +255,9 @@ async fn deleting_and_muting(scene: &mut Scene) {
         seconds: Some(600),
         ..in_room(op::MUTE_MEMBER, &scene.room)
     };
-    scene.alice.client.call(mute).await;
+    scene.alice.raw.call(mute).await;
     let message = scene.to_room(NORMAL, None, "again");
-    assert_eq!(scene.bob.error_code(&message).await, Some(4105));
+    assert_eq!(scene.bob.is_refused(Command::Message, &message).await, 4105);
     let path = format!("/rooms/{}/muted/{}", scene.room, scene.bob.id);
     scene.api("PUT", &path, json!({"seconds": 0}), 204).await;
 }
@@ -296,7 +268,7 @@ async fn hidden_history(scene: &mut Scene) {
         history_hidden: Some(true),
         ..in_room(op::CONFIGURE_ROOM, &scene.room)
     };
-    scene.alice.client.call(hide).await;
+    scene.alice.raw.call(hide).await;
     let id = scene.admin.register("dave").await;
     scene
         .api(
@@ -307,7 +279,7 @@ async fn hidden_history(scene: &mut Scene) {
         )
         .await;
     let edit = scene.to_room(EDIT, mid, "secret!");
-    assert_eq!(scene.bob.send(&edit).await.data_string, edit.data_string);
+    assert_eq!(scene.bob.submit(&edit).await.data_string, edit.data_string);
     let withheld = scene.alice.receives(EDIT, mid, None).await.extend;
     assert!(withheld.unwrap().contains_key(CONTENT_WITHHELD));
     scene.bob_says(NORMAL, "welcome").await;
@@ -316,54 +288,54 @@ async fn hidden_history(scene: &mut Scene) {
         ["welcome", "secret!", "at 9"]
     );
 
-    let port = scene.admin.cluster.nodes[0].client_port;
-    let client = Raw::messenger(port, "dave", None, Encoding::Json).await;
-    let mut dave = Person { id, client };
-    let offline = dave.client.offline().await;
+    let port = scene.admin.cluster.port(0);
+    let raw = Raw::messenger(port, "dave", None, Encoding::Json).await;
+    let mut dave = Person { id, raw };
+    let offline = dave.raw.offline().await;
     let texts: Vec<_> = offline
         .iter()
         .filter_map(|it| it.data_string.as_deref())
         .collect();
     assert_eq!(texts, ["welcome"]);
     assert_eq!(dave.pulled(2, &scene.room).await, ["welcome"]);
-    let page = dave.client.call(in_room(op::HISTORY, &scene.room)).await;
+    let page = dave.raw.call(in_room(op::HISTORY, &scene.room)).await;
     assert_eq!((page.messages.unwrap().len(), page.more), (1, Some(false)));
     let reaction = scene.to_room(REACTION, mid, "?");
-    assert_eq!(dave.error_code(&reaction).await, Some(4104));
+    assert_eq!(dave.is_refused(Command::Message, &reaction).await, 4104);
 }
 
 async fn old_client_receives_nothing_new_and_misses_nothing(scene: &mut Scene) {
     let id = scene.admin.register("erin").await;
-    let mid = scene.alice.send(&direct(&id, NORMAL, None, "one")).await.mid;
+    let mid = scene.alice.submit(&direct(&id, NORMAL, None, "one")).await.mid;
     for (od_type, text) in [(EDIT, "1"), (REACTION, "+"), (NORMAL, "two"), (REACTION, "")] {
-        scene.alice.send(&direct(&id, od_type, mid, text)).await;
+        scene.alice.submit(&direct(&id, od_type, mid, text)).await;
     }
-    let client = scene.admin.cluster.login(0, "erin").await;
-    let mut erin = Person { id, client };
-    let offline = erin.client.offline().await;
+    let raw = scene.admin.cluster.login(0, "erin").await;
+    let mut erin = Person { id, raw };
+    let offline = erin.raw.offline().await;
     let offline: Vec<_> = offline
         .iter()
         .map(|it| (it.od_type, it.data_string.as_deref()))
         .collect();
     assert_eq!(offline, [(NORMAL, Some("1")), (NORMAL, Some("two"))]);
 
-    scene.alice.client.call(with_peer(op::TYPING, &erin.id)).await;
-    scene.alice.send(&direct(&erin.id, EDIT, mid, "uno")).await;
+    scene.alice.raw.call(with_peer(op::TYPING, &erin.id)).await;
+    scene.alice.submit(&direct(&erin.id, EDIT, mid, "uno")).await;
     let third = scene
         .alice
-        .send(&direct(&erin.id, NORMAL, None, "three"))
+        .submit(&direct(&erin.id, NORMAL, None, "three"))
         .await
         .mid;
     let received = erin.receives(NORMAL, third, Some("three")).await;
     assert!(received.from_tid.unwrap().extend.unwrap_or_default().is_empty());
     assert_eq!(erin.pulled(1, &scene.alice.id).await, ["three", "two", "uno"]);
     for old in [&mut erin, &mut scene.carol] {
-        let ping = tim_wire::frame::empty_client_frame(Command::Ping, old.client.encoding);
-        old.client.send(ping).await;
-        let next = old.client.frame_where(|_| true).await;
+        let ping = tim_wire::frame::empty_client_frame(Command::Ping, old.raw.encoding);
+        old.raw.send(ping).await;
+        let next = old.raw.frame_where(|_| true).await;
         assert_eq!(next.command(), Some(Command::Ping), "{next:?}");
     }
-    erin.client.close().await;
+    erin.raw.close().await;
     scene.admin.cluster.nothing_waits("erin").await;
 }
 
@@ -374,7 +346,7 @@ async fn closing_and_deleting_the_room(scene: &mut Scene) {
     let room = scene.api("GET", &path, Value::Null, 200).await;
     assert!(room["closed"] == true && room["historyHidden"] == true, "{room}");
     let message = scene.to_room(NORMAL, None, "anyone?");
-    assert_eq!(scene.alice.error_code(&message).await, Some(4105));
+    assert_eq!(scene.alice.is_refused(Command::Message, &message).await, 4105);
     scene.api("PATCH", &settings, json!({"closed": false}), 204).await;
     scene.bob_says(NORMAL, "open again").await;
 
@@ -386,7 +358,7 @@ async fn closing_and_deleting_the_room(scene: &mut Scene) {
         .api("DELETE", &format!("{path}?removeMembers=true"), Value::Null, 204)
         .await;
     for member in [&mut scene.bob, &mut scene.carol] {
-        member.client.notice(business::KICK_ROOM).await;
+        member.raw.notice(business::KICK_ROOM).await;
     }
     scene.api("GET", &path, Value::Null, 404).await;
 }

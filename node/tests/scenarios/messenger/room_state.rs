@@ -5,13 +5,12 @@
 use crate::support::messenger::{in_room, messenger_auth, request};
 use crate::support::people::{PRIVATE, to_room};
 use crate::support::raw::Raw;
-use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{TestCluster, node_binary, operator};
-use std::path::Path;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
+use crate::support::{TestCluster, operator};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::extension::{TimRequest, login, message, op};
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimAuth, TimReq};
+use tim_wire::{Encoding, TimAuth};
 
 const CONFIG: &str = "[rooms]\ninvitations_need_consent = true\n\
                       [sessions]\nper_account_max = 10\nper_device_class_max = 10\nlogin_interval_seconds = 0\n";
@@ -25,36 +24,14 @@ struct State {
 }
 
 async fn log_in(cluster: &TestCluster, name: &str) -> Raw {
-    let port = cluster.nodes[0].client_port;
-    let mut client = Raw::messenger(port, name, Some("phone"), Encoding::Json).await;
-    client.offline().await;
-    client
-}
-
-async fn ask(client: &mut Raw, rtype: i32, node: &str, other: Option<&str>) -> Option<String> {
-    let request = TimReq {
-        rtype: Some(rtype),
-        node: Some(node.to_owned()),
-        node2: other.map(str::to_owned),
-        req_int: other.is_none().then_some(PRIVATE),
-        ..TimReq::default()
-    };
-    client.send_struct(Command::Business, &request).await;
-    let ack = client.ack(Command::Business).await;
-    assert!(ack.ok, "{ack:?}");
-    ack.n
+    let port = cluster.port(0);
+    Raw::online(port, name, Some("phone"), Encoding::Json).await
 }
 
 async fn say(client: &mut Raw, room: &str, text: &str, mentioned: Option<&str>) -> i64 {
     let mut sent = to_room(room, operation::NORMAL, text);
     sent.extend = mentioned.map(|account| [(message::MENTIONS.to_owned(), account.to_owned())].into());
-    client.send_struct(Command::Message, &sent).await;
-    loop {
-        let echo = client.message().await;
-        if echo.data_string == sent.data_string {
-            return echo.mid.unwrap();
-        }
-    }
+    client.echo_of(&sent).await.mid.unwrap()
 }
 
 async fn fill(cluster: &TestCluster) -> State {
@@ -63,10 +40,10 @@ async fn fill(cluster: &TestCluster) -> State {
         ids.push(cluster.register(0, name).await);
     }
     let (mut alice, mut bob) = (log_in(cluster, "alice").await, log_in(cluster, "bob").await);
-    let room = ask(&mut alice, business::NEW_ROOM, "plans", None).await.unwrap();
-    let hidden = ask(&mut alice, business::NEW_ROOM, "old", None).await.unwrap();
+    let room = alice.new_room(PRIVATE, &[]).await;
+    let hidden = alice.new_room(PRIVATE, &[]).await;
     for invitee in &ids[1..3] {
-        ask(&mut alice, business::PULL_ROOM, &room, Some(invitee)).await;
+        alice.performs(business::PULL_ROOM, &room, Some(invitee)).await;
     }
     bob.call(in_room(op::ACCEPT_INVITATION, &room)).await;
     let mids = [
@@ -142,54 +119,28 @@ async fn check(cluster: &TestCluster, state: &State) {
         extend: Some(extend),
         ..TimAuth::default()
     };
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
-    client.send_struct(Command::Auth, &auth).await;
-    assert!(client.ack(Command::Auth).await.ok);
-}
-
-fn run(cluster: &TestCluster, arguments: [&str; 2], place: &Path) {
-    cluster.write_configs();
-    let config = cluster.nodes[0].directory.join("node.toml");
-    let mut command = std::process::Command::new(node_binary());
-    let output = command
-        .args(arguments)
-        .arg(place)
-        .arg("--config")
-        .arg(config)
-        .output();
-    assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+    Raw::logged_in(cluster.port(0), &auth).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn room_state_survives_a_split_and_a_restore() {
-    let mut source = TestCluster::prepare(1, &["d0", "d1"]);
-    source.extra = format!("{CONFIG}[partitioning]\nlayout = [{{ from = 0, database = \"d0\" }}]\n");
-    source.run_all().await;
+    let extra = format!("{CONFIG}[partitioning]\nlayout = [{{ from = 0, database = \"d0\" }}]\n");
+    let mut source = TestCluster::start_with(1, &["d0", "d1"], &extra).await;
     await_control_group(&source).await;
     let state = fill(&source).await;
 
     let mut control = operator::connect(&source, 0).await;
-    let split = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 60_000,
-        ..Default::default()
-    };
+    let split = split_request("split", 1, 60_000);
     assert_eq!(start(&mut control, split).await, None);
-    until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     check(&source, &state).await;
 
     source.kill(0);
     let place = source.directory.path().join("backup");
-    run(&source, ["backup", "--to"], &place);
+    source.subcommand(&["backup", "--to"], &place).unwrap();
     let mut target = TestCluster::prepare(1, &["a", "b", "c"]);
     CONFIG.clone_into(&mut target.extra);
-    run(&target, ["restore", "--from"], &place);
+    target.subcommand(&["restore", "--from"], &place).unwrap();
     target.run_all().await;
     check(&target, &state).await;
     let join = TimRequest {

@@ -15,36 +15,24 @@ use tim_wire::{Command, Encoding};
 
 const CONFIG: &str = "[rooms]\ninvitations_need_consent = true\nopen_invitations_max = 1";
 
-async fn call(it: &Administered, method: &str, path: &str, body: Value) -> (u16, Value) {
-    it.call(0, &it.admin, (method, path), body).await
-}
-
 async fn status(it: &Administered, method: &str, path: &str) -> u16 {
-    call(it, method, path, Value::Null).await.0
+    it.api(method, path, Value::Null).await.0
 }
 
 async fn get(it: &Administered, path: &str) -> Value {
-    call(it, "GET", path, Value::Null).await.1
+    it.api("GET", path, Value::Null).await.1
 }
 
 async fn private_room(it: &Administered, founder: &str) -> String {
     let room = json!({"founder": founder, "topic": "plans", "private": true});
-    call(it, "POST", "/rooms", room).await.1["room"]
+    it.api("POST", "/rooms", room).await.1["room"]
         .as_str()
         .unwrap()
         .to_owned()
 }
 
 async fn log_in(it: &Administered, name: &str) -> Raw {
-    let mut client = Raw::messenger(it.cluster.nodes[0].client_port, name, None, Encoding::Json).await;
-    client.offline().await;
-    client
-}
-
-async fn restart(it: &mut Administered) {
-    it.cluster.kill(0);
-    it.cluster.spawn(0);
-    it.cluster.ready(0).await;
+    Raw::online(it.cluster.port(0), name, None, Encoding::Json).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,7 +49,7 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         status(&it, "PUT", &format!("/rooms/{ended}/members/{bob}")).await,
         204
     );
-    let (code, problem) = call(&it, "PUT", &add, Value::Null).await;
+    let (code, problem) = it.api("PUT", &add, Value::Null).await;
     assert!(
         code == 409 && problem.to_string().contains("open_invitations_max"),
         "{problem}"
@@ -76,12 +64,12 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         it.call(0, &it.operate, ("POST", &links), hour.clone()).await.0,
         403
     );
-    let revoked = call(&it, "POST", &links, hour.clone()).await.1;
+    let revoked = it.api("POST", &links, hour.clone()).await.1;
     assert_eq!(status(&it, "DELETE", &links).await, 204);
-    let valid = call(&it, "POST", &links, hour).await.1;
-    let short = call(&it, "POST", &links, json!({"seconds": 1})).await.1;
+    let valid = it.api("POST", &links, hour).await.1;
+    let short = it.api("POST", &links, json!({"seconds": 1})).await.1;
     it.cluster.advance(Duration::from_secs(2)).await;
-    restart(&mut it).await;
+    it.cluster.restart(0).await;
 
     assert_eq!(
         get(&it, &format!("/rooms/{room}/invitations")).await["accounts"],
@@ -103,8 +91,7 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         204
     );
     let join = async |account: &str, link: &Value| {
-        call(
-            &it,
+        it.api(
             "POST",
             &format!("/accounts/{account}/links"),
             json!({"token": link["token"]}),
@@ -156,12 +143,12 @@ async fn pin_of_an_erased_message_frees_its_place_and_pins_survive_a_restart() {
     );
     let announce = json!({"announcement": true});
     assert_eq!(
-        call(&it, "PATCH", &format!("/rooms/{room}/settings"), announce)
+        it.api("PATCH", &format!("/rooms/{room}/settings"), announce)
             .await
             .0,
         204
     );
-    restart(&mut it).await;
+    it.cluster.restart(0).await;
 
     mids.remove(3);
     mids.reverse();

@@ -59,10 +59,8 @@ fn assert_error(response: TimResponse, code: i32, detail: &str) {
 }
 
 async fn log_in(admin: &Administered, node: usize, name: &str, device: &str) -> Raw {
-    let port = admin.cluster.nodes[node].client_port;
-    let mut client = Raw::messenger(port, name, Some(device), [Encoding::Json, Encoding::Thrift][node]).await;
-    client.offline().await;
-    client
+    let port = admin.cluster.port(node);
+    Raw::online(port, name, Some(device), [Encoding::Json, Encoding::Thrift][node]).await
 }
 
 /// Asserts the next piece of a message, and returns its `peer`.
@@ -344,11 +342,10 @@ async fn full_pieces_reach_another_data_center() {
     }
     deployment.run_all().await;
     let id = deployment[EAST].register(0, "alice").await;
-    let [east, west] = [EAST, WEST].map(|site| deployment[site].nodes[0].client_port);
+    let [east, west] = [EAST, WEST].map(|site| deployment[site].port(0));
     let mut writer = Raw::messenger(east, "alice", Some("laptop"), Encoding::Json).await;
     deployment.in_sync().await;
-    let mut reader = Raw::messenger(west, "alice", Some("phone"), Encoding::Json).await;
-    reader.offline().await;
+    let mut reader = Raw::online(west, "alice", Some("phone"), Encoding::Json).await;
     let start = TimRequest {
         message_id: Some(1),
         ..with_peer(op::START_MESSAGE, &id)

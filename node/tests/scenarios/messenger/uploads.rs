@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::support::attachments::content;
 use crate::support::database::Seaweed;
 use crate::support::messenger::{request, with_peer};
-use crate::support::raw::{DOMAIN, Raw};
-use crate::support::{PATIENCE, TestCluster, http};
+use crate::support::person::Person;
+use crate::support::raw::DOMAIN;
+use crate::support::{PATIENCE, TestCluster, eventually, http};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,45 +24,19 @@ const PART: usize = 1 << 20;
 const TUS: (&str, &str) = ("Tus-Resumable", "1.0.0");
 const OFFSET_STREAM: &str = "application/offset+octet-stream";
 
-fn content(size: usize) -> Vec<u8> {
-    let mut content = (0..=250).collect::<Vec<u8>>().repeat(size / 251 + 1);
-    content.truncate(size);
-    content
-}
-
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, poll).await.is_ok(), "{what}");
-}
-
-/// An account that uploads to its own conversation.
-struct Alice {
-    id: String,
-    client: Raw,
-}
-
-impl Alice {
-    async fn register(cluster: &TestCluster) -> Self {
-        let id = cluster.register(0, "alice").await;
-        let client = cluster.login(0, "alice").await;
-        Self { id, client }
-    }
-
+/// Uploads to the account's own conversation.
+impl Person {
     async fn reserve(&mut self, size: usize) -> TimAttachment {
         let upload = TimRequest {
             name: Some("file".to_owned()),
             size: Some(size as i64),
             ..with_peer(op::UPLOAD, &self.id)
         };
-        self.client.call(upload).await.attachment.unwrap()
+        self.raw.call(upload).await.attachment.unwrap()
     }
 
     async fn used_bytes(&mut self) -> usize {
-        let limits = self.client.call(request(op::INFO)).await.limits;
+        let limits = self.raw.call(request(op::INFO)).await.limits;
         limits.unwrap().attachment_used_bytes as usize
     }
 
@@ -68,12 +44,12 @@ impl Alice {
     async fn read_back(&mut self, port: u16, upload: &TimAttachment) -> Vec<u8> {
         let mut message = TimMessage::direct(&self.id, operation::NORMAL);
         message.extend = Some([(ATTACHMENT.to_owned(), upload.id.clone())].into());
-        self.client.send_struct(Command::Message, &message).await;
+        self.raw.send_struct(Command::Message, &message).await;
         let download = TimRequest {
-            mid: self.client.message().await.mid,
+            mid: self.raw.message().await.mid,
             ..with_peer(op::DOWNLOAD, &self.id)
         };
-        let path = self.client.call(download).await.attachment.unwrap().path;
+        let path = self.raw.call(download).await.attachment.unwrap().path;
         assert_eq!(offset(port, &path).await, Err(403), "a download's path");
         http::request(port, "GET", &path, &[]).await.unwrap().1
     }
@@ -125,8 +101,8 @@ async fn await_offset(port: u16, path: &str, expected: usize) {
 
 /// Uploads a file through two nodes, over a broken connection and past a request that is still open.
 async fn upload_with_interruptions(cluster: &TestCluster, size: usize) {
-    let (ports, content) = ([0, 1].map(|node| cluster.nodes[node].client_port), content(size));
-    let mut alice = Alice::register(cluster).await;
+    let (ports, content) = ([0, 1].map(|node| cluster.port(node)), content(size));
+    let mut alice = cluster.person(0, "alice").await;
     let upload = alice.reserve(size).await;
     let (path, broken) = (upload.path.as_str(), PART + 7);
     assert_eq!(
@@ -183,8 +159,8 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
     const SIZE: usize = 100_000_000;
     const BROKEN: usize = SIZE / 2;
     cluster.run_all().await;
-    let (port, content) = (cluster.nodes[0].client_port, content(SIZE));
-    let mut alice = Alice::register(&cluster).await;
+    let (port, content) = (cluster.port(0), content(SIZE));
+    let mut alice = cluster.person(0, "alice").await;
     let before = cluster.anonymous_kib(0);
     let upload = alice.reserve(SIZE).await;
     let mut uploading = Box::pin(async {
@@ -200,7 +176,7 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
         }
     };
     assert_eq!(code, 204);
-    alice.client = cluster.login(0, "alice").await;
+    alice.raw = cluster.login(0, "alice").await;
     assert!(alice.read_back(port, &upload).await == content);
     peak - before
 }
@@ -217,12 +193,11 @@ async fn full_interrupted_upload_of_100_mb_takes_bounded_memory() {
     assert!(directory.max(bucket) * 1_024 < 16_000_000);
 }
 
-async fn crash_and_restart(cluster: &mut TestCluster, alice: &mut Alice, minutes_later: u64) {
+async fn crash_and_restart(cluster: &mut TestCluster, alice: &mut Person, minutes_later: u64) {
     cluster.kill(0);
     cluster.nodes[0].clock_offset = Duration::from_mins(minutes_later);
-    cluster.spawn(0);
-    cluster.ready(0).await;
-    alice.client = cluster.login(0, "alice").await;
+    cluster.run(0).await;
+    alice.raw = cluster.login(0, "alice").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,8 +205,8 @@ async fn parts_survive_a_crash_and_are_deleted_when_cancelled_lost_or_abandoned(
     let settings = "idle_timeout_millis = 2000\nsweep_interval_seconds = 60";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(settings);
     cluster.run_all().await;
-    let (port, content) = (cluster.nodes[0].client_port, content(1_000));
-    let mut alice = Alice::register(&cluster).await;
+    let (port, content) = (cluster.port(0), content(1_000));
+    let mut alice = cluster.person(0, "alice").await;
 
     let cancelled = alice.reserve(1_000).await;
     assert_eq!(
@@ -332,7 +307,7 @@ async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     cluster.run_all().await;
     cluster.register(0, "alice").await;
     let limit = Arc::new(AtomicU64::new(350_000));
-    let port = unreliable_proxy(cluster.nodes[0].client_port, Arc::clone(&limit)).await;
+    let port = unreliable_proxy(cluster.port(0), Arc::clone(&limit)).await;
     let (client, _events, chat) = connect(&[port]).await;
     // Two requests' worth, with more breaks in the first than the client has attempts.
     let size = 4 * PART + 400_000;
@@ -352,7 +327,7 @@ async fn client_uses_put_below_the_feature_level() {
     cluster.extra = "[upgrade]\nhold_feature_level = 2\n".to_owned();
     cluster.run_all().await;
     cluster.register(0, "alice").await;
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let (client, _events, chat) = connect(&[port]).await;
     let upload = upload_and_read_back(&client, &chat, b"content").await;
     assert_eq!(

@@ -4,29 +4,11 @@
 
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::{Pair, client};
-use crate::support::{PATIENCE, TestCluster, http, node_binary, operator, replace_file};
+use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use tim_proto::control::v1::{Backup, BackupPhase, BackupRequest};
-
-/// Runs a subcommand with the first node's configuration, and returns its error.
-fn run(cluster: &TestCluster, arguments: &[&str], place: &Path) -> Result<(), String> {
-    cluster.write_configs();
-    let config = cluster.nodes[0].directory.join("node.toml");
-    let mut command = Command::new(node_binary());
-    command.args(arguments).arg(place).arg("--config").arg(config);
-    let output = command.output().unwrap();
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(String::from_utf8_lossy(&output.stderr)
-            .lines()
-            .last()
-            .unwrap()
-            .to_owned()),
-    }
-}
 
 async fn back_up(cluster: &TestCluster) -> Backup {
     let mut control = operator::connect(cluster, 0).await;
@@ -90,21 +72,28 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     let key = std::fs::read_to_string(&key_file).unwrap();
     replace_file(&key_file, &crate::support::authority::base64_key(1));
     assert!(
-        run(&target, &["restore", "--from"], place)
+        target
+            .subcommand(&["restore", "--from"], place)
             .unwrap_err()
             .starts_with("tim-node: TIM-S156")
     );
     replace_file(&key_file, &key);
-    run(&target, &["restore", "--if-empty", "--from"], place).unwrap();
+    target
+        .subcommand(&["restore", "--if-empty", "--from"], place)
+        .unwrap();
     target.run_all().await;
-    run(&target, &["restore", "--if-empty", "--from"], place).unwrap();
+    target
+        .subcommand(&["restore", "--if-empty", "--from"], place)
+        .unwrap();
     assert!(
-        run(&target, &["restore", "--from"], place)
+        target
+            .subcommand(&["restore", "--from"], place)
             .unwrap_err()
             .contains("TIM-S157")
     );
     assert!(
-        run(&source, &["restore", "--if-empty", "--from"], place)
+        source
+            .subcommand(&["restore", "--if-empty", "--from"], place)
             .unwrap_err()
             .contains("TIM-S157")
     );
@@ -126,18 +115,19 @@ async fn restored_data_center_is_unready_until_it_has_caught_up() {
     deployment.in_sync().await;
     let place = deployment[WEST].directory.path().join("backup");
     deployment.kill(WEST);
-    run(&deployment[WEST], &["backup", "--to"], &place).unwrap();
+    deployment[WEST].subcommand(&["backup", "--to"], &place).unwrap();
     deployment.run(WEST).await;
     deployment[WEST].register(0, "bob").await;
     deployment.in_sync().await;
 
     deployment.wipe(WEST);
     deployment.isolate(WEST);
-    run(&deployment[WEST], &["restore", "--from"], &place).unwrap();
+    deployment[WEST]
+        .subcommand(&["restore", "--from"], &place)
+        .unwrap();
     deployment.spawn(WEST);
     let west = &deployment[WEST];
-    west.until(0, "/status", "syncing", |_, body| body.contains("Syncing"))
-        .await;
+    west.until_text(0, "/status", "Syncing").await;
     deployment.until_peer(WEST, EAST, "Unreachable").await;
     assert_eq!(
         http::get(west.nodes[0].admin_port, "/readyz").await.unwrap().0,

@@ -77,7 +77,7 @@ impl Public {
     }
 
     async fn log_in(&self, name: &str) -> (Client, Events) {
-        let address = format!("wss://{NAME}:{}", self.cluster.nodes[0].client_port);
+        let address = format!("wss://{NAME}:{}", self.cluster.port(0));
         let server = Server::at([address.parse().unwrap()]);
         let server = server.trusting(self.authority.pem().as_bytes()).unwrap();
         let credentials = Credentials::password(name, "secret", "");
@@ -109,14 +109,13 @@ async fn answers((client, events): &mut (Client, Events)) {
 async fn external_certificate_is_served_and_renewed_without_disconnects() {
     let mut it = Public::prepare();
     it.issue(false);
-    it.cluster.spawn(0);
-    it.cluster.ready(0).await;
-    let port = it.cluster.nodes[0].client_port;
+    it.cluster.run(0).await;
+    let port = it.cluster.port(0);
     let mut alice = it.log_in("alice").await;
     let first = it.shown(port).await.unwrap();
     let metrics = it
         .cluster
-        .until(0, "/metrics", "told when it ends", |_, text| {
+        .until(0, "/metrics", "the expiry time is exported", |_, text| {
             text.contains("tim_certificate_not_after") && text.contains("tim_certificate_purpose=\"client\"")
         })
         .await;
@@ -128,7 +127,7 @@ async fn external_certificate_is_served_and_renewed_without_disconnects() {
     let told = |code: &'static str| move |status: u16, text: &str| status == 200 && text.contains(code);
     let causes = it
         .cluster
-        .until(0, "/readyz", "told of the key", told("TIM-N131"))
+        .until(0, "/readyz", "the invalid key is reported", told("TIM-N131"))
         .await;
     assert!(
         causes.contains("public/tls.key contains no unencrypted PEM private key"),
@@ -137,7 +136,7 @@ async fn external_certificate_is_served_and_renewed_without_disconnects() {
     it.issue(true);
     let causes = it
         .cluster
-        .until(0, "/readyz", "told of the end", told("TIM-N132"))
+        .until(0, "/readyz", "the expiry is reported", told("TIM-N132"))
         .await;
     assert!(causes.contains("expired on Sat, 01 Feb 2020"), "{causes}");
     assert_eq!(it.shown(port).await.as_ref(), Some(&first));
@@ -173,7 +172,7 @@ async fn drain_command_works_with_an_external_admin_certificate() {
     it.cluster.admin_tls = true;
     it.issue(false);
     it.cluster.spawn(0);
-    let ports = (it.cluster.nodes[0].client_port, it.cluster.nodes[0].admin_port);
+    let ports = (it.cluster.port(0), it.cluster.nodes[0].admin_port);
     it.until_shown(ports.0, &[]).await;
     it.until_shown(ports.1, &[]).await;
     let drain = Process::new(env!("CARGO_BIN_EXE_tim-node"))

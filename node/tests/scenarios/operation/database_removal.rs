@@ -3,7 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::load::Pair;
-use crate::support::repartition::{self, Control, await_control_group};
+use crate::support::person::texts;
+use crate::support::repartition::{self, Control, await_control_group, until_phase};
 use crate::support::{TestCluster, operator, replace_file};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -74,10 +75,6 @@ async fn start_move(control: &mut Control, target: &str, rollback_window_seconds
     assert_eq!(repartition::start(control, request).await, None);
 }
 
-async fn await_phase(control: &mut Control, id: &str, phase: RepartitionPhase) {
-    repartition::until(control, id, |found| found.phase() == phase).await;
-}
-
 fn lose_volume(cluster: &TestCluster, index: usize) {
     std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
 }
@@ -95,7 +92,7 @@ async fn unused_database_is_closed_and_one_in_use_is_kept() {
     .await;
     let mut alice = cluster.login(0, "alice").await;
     alice.say(&bob, "hello").await;
-    assert_eq!(alice.message().await.data_string.as_deref(), Some("hello"));
+    assert_eq!(alice.text().await, "hello");
     configure(&mut cluster, &["d0", "d1"]);
     await_open(&cluster, &["d0", "d1"]).await;
     configure(&mut cluster, &["d0"]);
@@ -135,7 +132,7 @@ async fn replace_first_database(cluster: &mut TestCluster) {
     await_open(cluster, &["d0", "d1"]).await;
     let mut control = operator::connect(cluster, 0).await;
     start_move(&mut control, "d1", 3_600).await;
-    await_phase(&mut control, "to-d1", RepartitionPhase::Switched).await;
+    until_phase(&mut control, "to-d1", RepartitionPhase::Switched).await;
     configure(cluster, &["d1"]);
     await_refusal(cluster, "is used by repartition to-d1").await;
     let close_window = UpdateRepartitionRequest {
@@ -176,10 +173,7 @@ async fn full_cluster_survives_the_removal_of_its_first_database() {
     assert_eq!(reply.into_inner().cause, None);
     await_control_group(&cluster).await;
     let backlog = cluster.login(2, "bob").await.offline().await;
-    let texts: Vec<_> = backlog
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect();
+    let texts = texts(backlog);
     assert_eq!(texts, ["stored in d0"]);
 
     // d0 returns with the bootstrap record of the old control group, and takes the range back.
@@ -187,7 +181,7 @@ async fn full_cluster_survives_the_removal_of_its_first_database() {
     configure(&mut cluster, &["d0", "d1"]);
     await_open(&cluster, &["d0", "d1"]).await;
     start_move(&mut control, "d0", 0).await;
-    await_phase(&mut control, "to-d0", RepartitionPhase::Succeeded).await;
+    until_phase(&mut control, "to-d0", RepartitionPhase::Succeeded).await;
     configure(&mut cluster, &["d0"]);
     await_open(&cluster, &["d0"]).await;
     pair.more(20).await;

@@ -3,8 +3,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::raw::while_there;
-use crate::support::{PATIENCE, TestCluster, replace_file};
-use std::time::Duration;
+use crate::support::{TestCluster, eventually, replace_file};
 use tim_test_support::Proxy;
 use tokio::time::Instant;
 
@@ -14,11 +13,10 @@ fn set_dsn(cluster: &TestCluster, database: &str, dsn: &str) {
 
 /// Waits until a query returns `expected`.
 async fn until_sql(server: &Server, query: &str, expected: &str) {
-    let deadline = Instant::now() + PATIENCE;
-    while server.sql(query).unwrap() != expected {
-        assert!(Instant::now() < deadline, "{query} did not return {expected}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually(&format!("{query} returns {expected}"), async || {
+        server.sql(query).unwrap() == expected
+    })
+    .await;
 }
 
 async fn until_readyz(cluster: &TestCluster, status: u16, text: &str) -> String {
@@ -51,7 +49,7 @@ async fn chat_resumes_when_a_standby_is_promoted() {
     receiver.offline().await;
     sender.say(&bob, "before").await;
     sender.message().await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("before"));
+    assert_eq!(receiver.text().await, "before");
 
     // The primary's host is lost: its connections stay open, and the address moves before the promotion.
     address.switch_to(standby.port());
@@ -64,12 +62,12 @@ async fn chat_resumes_when_a_standby_is_promoted() {
 
     standby.sql("SELECT pg_promote()").unwrap();
     let promoted = Instant::now();
-    assert_eq!(sender.message().await.data_string.as_deref(), Some("during"));
+    assert_eq!(sender.text().await, "during");
     cluster.ready(0).await;
     println!("stored and ready {:?} after the promotion", promoted.elapsed());
     sender.say(&bob, "after").await;
     for text in ["during", "after"] {
-        assert_eq!(receiver.message().await.data_string.as_deref(), Some(text));
+        assert_eq!(receiver.text().await, text);
     }
 }
 

@@ -6,12 +6,13 @@
 )]
 
 use crate::support::administered::Administered;
-use crate::support::raw;
-use crate::support::{TestCluster, operator, replace_file};
+use crate::support::person::texts;
+use crate::support::repartition::split_request;
+use crate::support::{TestCluster, operator, raw, replace_file};
 use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_core::placement;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::{Command, Encoding, ServerFrame, TimAck, WireStruct};
 
 /// First slot of the second database, of two that share the slots evenly.
@@ -41,15 +42,7 @@ async fn added_database_is_opened_and_a_split_waits_for_it() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut control = operator::connect(&cluster, 0).await;
-    let request = |id: &str| StartRepartitionRequest {
-        operation_id: id.to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        from: 0,
-        at: SECOND_FROM,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 1_000,
-        ..Default::default()
-    };
+    let request = |id: &str| split_request(id, SECOND_FROM, 1_000);
     let refused = control
         .start_repartition(request("early"))
         .await
@@ -92,7 +85,7 @@ async fn added_database_is_opened_and_a_split_waits_for_it() {
     }
     let mut sender = cluster.login(0, "alice").await;
     sender.say(&bob, "still here").await;
-    assert_eq!(sender.message().await.data_string.as_deref(), Some("still here"));
+    assert_eq!(sender.text().await, "still here");
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,7 +101,7 @@ async fn database_without_slots_is_not_missed_in_lists() {
         })
         .await;
     for path in ["/blocks", "/deletions"] {
-        let (status, told) = it.call(0, &it.read, ("GET", path), serde_json::Value::Null).await;
+        let (status, told) = it.get(0, path).await;
         assert_eq!(status, 200, "{path}: {told}");
     }
 }
@@ -127,23 +120,15 @@ async fn database_with_another_id_scheme_is_refused() {
     cluster.kill(0);
     cluster.extra = "[accounts]\nids = \"names\"\n".to_owned();
     cluster.spawn(0);
-    cluster
-        .until(0, "/status", "refused", |_, body| body.contains("TIM-S118"))
-        .await;
+    cluster.until_text(0, "/status", "TIM-S118").await;
     assert_eq!(cluster.status(0).await["ready"], false);
     // Otherwise a second account could take Alice's name.
     let taken = raw::auth("alice", "another");
-    let answer = raw::post(
-        cluster.nodes[0].client_port,
-        Command::Register,
-        Encoding::Thrift,
-        &taken,
-    );
+    let answer = raw::post(cluster.port(0), Command::Register, Encoding::Thrift, &taken);
     assert!(!answer.await.ok);
     cluster.kill(0);
     cluster.extra.clear();
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     cluster.login(0, "alice").await.ping().await;
 }
 
@@ -151,9 +136,7 @@ async fn database_with_another_id_scheme_is_refused() {
 async fn invalid_configuration_reload_is_reported_and_ignored() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     rename_databases(&cluster, "databases = [\"d0\"]", "database = [\"d0\"]");
-    cluster
-        .until(0, "/status", "told", |_, body| body.contains("TIM-C101"))
-        .await;
+    cluster.until_text(0, "/status", "TIM-C101").await;
     assert_eq!(cluster.status(0).await["ready"], true);
     rename_databases(&cluster, "database = [\"d0\"]", "databases = [\"d0\"]");
     cluster
@@ -239,15 +222,11 @@ async fn unavailable_database_affects_only_its_slots() {
     let dsn = cluster.directory.path().join("dsn").join("d1");
     let right = std::fs::read_to_string(&dsn).unwrap();
     replace_file(&dsn, "postgres://tim:hunter2@127.0.0.1:1/chat");
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     let mut sender = cluster.login(0, &people.sender.0).await;
     let waited = sender.offline().await;
-    let texts: Vec<_> = waited
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect();
-    assert_eq!(texts, [people.near.0], "and the end was told");
+    let texts = texts(waited);
+    assert_eq!(texts, [people.near.0], "only the available database's messages");
     replace_file(&dsn, &right);
     assert_eq!(sender.message().await.data_string, Some(people.far.0));
 }
@@ -262,10 +241,9 @@ async fn starts_without_a_database(lose_the_control_group: bool) {
     let dsn = cluster.directory.path().join("dsn").join("d1");
     let right = std::fs::read_to_string(&dsn).unwrap();
     replace_file(&dsn, "postgres://tim:hunter2@127.0.0.1:1/chat");
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     cluster
-        .until(0, "/readyz", "d1 is told", |code, body| {
+        .until(0, "/readyz", "d1 is reported", |code, body| {
             code == 200 && body.contains("TIM-S103")
         })
         .await;

@@ -12,12 +12,8 @@ use tim_wire::{Command, Encoding, TimAck, WireStruct};
 
 /// Waits until both `/readyz` and `/status` name an error code.
 async fn told(cluster: &TestCluster, index: usize, code: &str) -> String {
-    let body = cluster
-        .until(index, "/readyz", code, |_, body| body.contains(code))
-        .await;
-    let status = cluster
-        .until(index, "/status", code, |_, body| body.contains(code))
-        .await;
+    let body = cluster.until_text(index, "/readyz", code).await;
+    let status = cluster.until_text(index, "/status", code).await;
     assert!(status.contains(code));
     body
 }
@@ -56,7 +52,7 @@ async fn node_stays_up_and_recovers_from_a_missing_or_wrong_dsn() {
 #[tokio::test(start_paused = true)]
 async fn port_in_use_stops_the_start_and_names_its_process() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
-    let port = cluster.nodes[0].client_port;
+    let port = cluster.port(0);
     let _holder = TcpListener::bind(("127.0.0.1", port)).unwrap();
     cluster.spawn(0);
     assert_eq!(cluster.ended(0).await, Some(1));
@@ -71,8 +67,7 @@ async fn port_in_use_stops_the_start_and_names_its_process() {
 #[tokio::test(start_paused = true)]
 async fn another_cluster_secret_keeps_a_node_apart() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     let ring = cluster.nodes[1].directory.join("keyring.toml");
     let right = std::fs::read_to_string(&ring).unwrap();
     authority::write_keyring(&ring, 9);
@@ -125,13 +120,9 @@ async fn node_waits_for_missing_files() {
     std::fs::remove_file(&key).unwrap();
     std::fs::remove_file(&ring).unwrap();
     cluster.spawn(0);
-    cluster
-        .until(0, "/readyz", "TIM-N114", |_, body| body.contains("TIM-N114"))
-        .await;
+    cluster.until_text(0, "/readyz", "TIM-N114").await;
     replace_file(&ring, &ring_text);
-    cluster
-        .until(0, "/readyz", "TIM-C103", |_, body| body.contains("TIM-C103"))
-        .await;
+    cluster.until_text(0, "/readyz", "TIM-C103").await;
     replace_file(&key, &key_text);
     cluster.ready(0).await;
 }
@@ -226,7 +217,7 @@ async fn paused_node_rejoins_and_serves() {
     let mut receiver = cluster.login(0, "bob").await;
     receiver.offline().await;
     sender.say(&bob, "back").await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("back"));
+    assert_eq!(receiver.text().await, "back");
 }
 
 #[tokio::test(start_paused = true)]
@@ -287,9 +278,7 @@ async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
     cluster.advance(keepalive_failure).await;
     exchange(&mut clients, [&alice, &bob], "healed").await;
 
-    cluster.kill(1);
-    cluster.spawn(1);
-    cluster.ready(1).await;
+    cluster.restart(1).await;
     cluster.see_each_other(2).await;
     clients[1] = cluster.login(1, "bob").await;
     clients[1].offline().await;
@@ -318,7 +307,7 @@ async fn login_on_a_draining_node_is_closed_without_a_refusal() {
     let drain = "/drain?id=test&limit_seconds=60";
     let asked = http::request(cluster.nodes[0].admin_port, "POST", drain, &[]).await;
     assert_eq!(asked.unwrap().0, 200);
-    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut client = Raw::connect(cluster.port(0)).await;
     client
         .send_struct(Command::Auth, &raw::auth("alice", "secret"))
         .await;
@@ -352,8 +341,7 @@ fn command_line_explains_an_invalid_configuration() {
 async fn the_configuration_is_shown_without_secrets() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nsalt = \"a secret salt\"\n".to_owned();
-    cluster.spawn(0);
-    cluster.ready(0).await;
+    cluster.run(0).await;
     let output = Process::new(env!("CARGO_BIN_EXE_tim-node"))
         .arg("--dump-config")
         .arg("--config")
@@ -370,7 +358,7 @@ async fn the_configuration_is_shown_without_secrets() {
     let mut client = cluster.login(0, "canary-account").await;
     client.say("UHuS8PoK2LX", "canary text").await;
     client.ack(Command::Message).await;
-    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let metrics = cluster.metrics(0).await;
     let (_, status) = http::get(cluster.nodes[0].admin_port, "/status").await.unwrap();
     for text in [metrics, status, cluster.log(0)] {
         assert!(!text.contains("canary") && !text.contains("a secret salt") && !text.contains("UHuS8PoK2LX"));

@@ -22,9 +22,7 @@ async fn searches(cluster: &TestCluster) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn idle_sessions_search_only_while_a_node_is_missing() {
-    let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.extra = "[sessions]\nundelivered_check_seconds = 2".to_owned();
-    cluster.run_all().await;
+    let mut cluster = TestCluster::start_with(2, &["d0"], "[sessions]\nundelivered_check_seconds = 2").await;
     cluster.friends("alice", "bob").await;
     let mut bob = cluster.login(0, "bob").await;
     bob.offline().await;

@@ -4,9 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::raw::Raw;
-use crate::support::{PATIENCE, TestCluster};
-use std::time::Duration;
-use tokio::time::Instant;
+use crate::support::{TestCluster, eventually};
 
 const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
 
@@ -31,17 +29,8 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
     }
     clients[0].ping().await;
     let last = numbers.last().unwrap();
-    let deadline = Instant::now() + PATIENCE;
-    while psql(
-        dsn,
-        &format!("SELECT count(*) FROM tim_member WHERE position = {last}"),
-    )
-    .trim()
-        != "2"
-    {
-        assert!(Instant::now() < deadline, "the cursors do not reach {last}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let query = format!("SELECT count(*) FROM tim_member WHERE position = {last}");
+    eventually(&query, async || psql(dsn, &query).trim() == "2").await;
     numbers
 }
 

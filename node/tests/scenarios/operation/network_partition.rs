@@ -11,11 +11,6 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(40);
 
-async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
-    let matches = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
-    cluster.until(node, "/status", what, matches).await;
-}
-
 async fn all_continue(pairs: &[Pair], room: &TalkingRoom) {
     let pairs = futures::future::join_all(pairs.iter().map(|pair| pair.more(20)));
     tokio::join!(pairs, room.more(20));
@@ -28,7 +23,7 @@ async fn assert_delivery(cluster: &TestCluster, [from, to]: [usize; 2], bob: &st
     receiver.offline().await;
     sender.say(bob, text).await;
     // Earlier messages come again if their confirmations were not yet durable.
-    while receiver.message().await.data_string.as_deref() != Some(text) {}
+    receiver.skip_to_text(text).await;
     sender.close().await;
     receiver.close().await;
 }
@@ -47,7 +42,9 @@ async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
         control["leader"].is_string() && control["voters"].as_array().map(Vec::len) == Some(3)
     };
     for node in 0..3 {
-        until(&cluster, node, "three voters and a leader", has_quorum).await;
+        cluster
+            .until_status(node, "three voters and a leader", has_quorum)
+            .await;
     }
     let (_, bob) = cluster.friends("alice", "bob").await;
     // Pairs within each side and across the cut, and a room that gets a home on both sides.
@@ -62,14 +59,16 @@ async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
     for (node, view_size) in [(0, 1), (1, 2), (2, 2)] {
         cluster.see_each_other_at(node, view_size).await;
     }
-    until(&cluster, 0, "ready without a leader", |status| {
-        status["ready"] == true && status["causes"].to_string().contains("TIM-N111")
-    })
-    .await;
-    until(&cluster, 1, "a leader in the majority", |status| {
-        matches!(status["control"]["leader"].as_str(), Some("chat-1" | "chat-2"))
-    })
-    .await;
+    cluster
+        .until_status(0, "ready without a leader", |status| {
+            status["ready"] == true && status["causes"].to_string().contains("TIM-N111")
+        })
+        .await;
+    cluster
+        .until_status(1, "a leader in the majority", |status| {
+            matches!(status["control"]["leader"].as_str(), Some("chat-1" | "chat-2"))
+        })
+        .await;
     all_continue(&pairs, &room).await;
     assert_delivery(&cluster, [0, 0], &bob, "within the minority").await;
     assert_delivery(&cluster, [1, 2], &bob, "within the majority").await;
@@ -77,10 +76,11 @@ async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
     network.heal();
     cluster.see_each_other(3).await;
     for node in 0..3 {
-        until(&cluster, node, "healthy", |status| {
-            has_quorum(status) && status["causes"] == Value::Array(Vec::new())
-        })
-        .await;
+        cluster
+            .until_status(node, "healthy", |status| {
+                has_quorum(status) && status["causes"] == Value::Array(Vec::new())
+            })
+            .await;
     }
     all_continue(&pairs, &room).await;
     assert_delivery(&cluster, [0, 2], &bob, "across the healed link").await;

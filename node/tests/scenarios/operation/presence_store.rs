@@ -5,9 +5,10 @@
 use crate::support::administered::Administered;
 use crate::support::database::Redis;
 use crate::support::load::Pair;
+use crate::support::person::befriend;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, free_port, http, replace_file};
+use crate::support::{PATIENCE, TestCluster, eventually, free_port, http, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::structs::operation;
@@ -22,11 +23,10 @@ fn account_keys(redis: &Redis) -> usize {
 }
 
 async fn await_account_keys(redis: &Redis, count: usize) {
-    let deadline = Instant::now() + PATIENCE;
-    while account_keys(redis) != count {
-        assert!(Instant::now() < deadline, "{} accounts", account_keys(redis));
-        tokio::time::sleep(POLL).await;
-    }
+    eventually(&format!("{count} accounts"), async || {
+        account_keys(redis) == count
+    })
+    .await;
 }
 
 async fn await_metric(cluster: &TestCluster, line: &str) {
@@ -66,13 +66,9 @@ impl Chat {
         let online = [admin.register("alice").await, admin.register("bob").await];
         let mut alice = admin.cluster.login(0, "alice").await;
         let mut bob = admin.cluster.login(1, "bob").await;
-        alice.add_friend(&online[1]).await;
-        bob.notice(4).await;
-        bob.add_friend(&online[0]).await;
-        for friend in [&mut alice, &mut bob] {
-            friend.notice(5).await;
-            friend.offline().await;
-        }
+        befriend((&mut alice, &online[0]), (&mut bob, &online[1])).await;
+        alice.offline().await;
+        bob.offline().await;
         let mut offline = Vec::new();
         for number in 0..6 {
             offline.push(admin.register(&format!("absent{number}")).await);
@@ -90,10 +86,7 @@ impl Chat {
     /// `None` while the account's primary is unsure.
     async fn is_online(&self, account: &str) -> Option<bool> {
         let path = format!("/accounts/{account}/sessions");
-        let (_, body) = self
-            .admin
-            .call(0, &self.admin.read, ("GET", &path), Value::Null)
-            .await;
+        let (_, body) = self.admin.get(0, &path).await;
         body["online"].as_bool()
     }
 
@@ -114,7 +107,7 @@ impl Chat {
             assert!(Instant::now() < deadline, "{text}: the registry stays incomplete");
             tokio::time::sleep(POLL).await;
         }
-        assert_eq!(self.bob.message().await.data_string.as_deref(), Some(text));
+        assert_eq!(self.bob.text().await, text);
         let mut transient = TimMessage::direct(self.online[1].as_str(), operation::STREAM);
         transient.data_string = Some("transient".to_owned());
         self.alice.send_struct(Command::Message, &transient).await;
@@ -316,15 +309,13 @@ async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
     let _alice = cluster.login(0, "alice").await;
     await_account_keys(&redis, 1).await;
     replace_file(&cluster.redis_url_file(), &format!("{url}/2"));
-    let deadline = Instant::now() + PATIENCE;
-    while redis
-        .command(&["-n", "2", "KEYS", "*:account:*"])
-        .unwrap()
-        .is_empty()
-    {
-        assert!(Instant::now() < deadline, "database 2 stays empty");
-        tokio::time::sleep(POLL).await;
-    }
+    eventually("database 2 has keys", async || {
+        !redis
+            .command(&["-n", "2", "KEYS", "*:account:*"])
+            .unwrap()
+            .is_empty()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -340,8 +331,7 @@ async fn full_a_rolling_update_switches_stores_under_load() {
     for to_redis in [true, false] {
         for node in 0..3 {
             cluster.terminate(node).await;
-            cluster.spawn(node);
-            cluster.ready(node).await;
+            cluster.run(node).await;
             cluster.see_each_other(3).await;
             for pair in &pairs {
                 pair.more(20).await;
@@ -366,8 +356,7 @@ async fn full_nodes_with_different_stores_find_each_others_sessions() {
     cluster.redis_config.clear();
     for node in [2, 3] {
         cluster.terminate(node).await;
-        cluster.spawn(node);
-        cluster.ready(node).await;
+        cluster.run(node).await;
         cluster.see_each_other(4).await;
     }
     for (number, account) in std::mem::take(&mut chat.offline).into_iter().enumerate() {

@@ -6,12 +6,13 @@
 
 use crate::support::administered::Administered;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
+use crate::support::person::code;
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, Value};
 use crate::support::{PATIENCE, TestCluster, free_port, http};
 use std::net::{Ipv6Addr, SocketAddr};
 use tim_client::{Client, Credentials, Options, Server};
-use tim_wire::{Command, Encoding, TimAck};
+use tim_wire::{Command, Encoding};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
@@ -60,13 +61,9 @@ async fn two_clients(target: u16) -> [u16; 2] {
     ]
 }
 
-fn code(ack: TimAck) -> Option<i32> {
-    ack.error.and_then(|error| error.code)
-}
-
 async fn register(port: u16, name: &str) -> Option<i32> {
     code(
-        raw::post(
+        &raw::post(
             port,
             Command::Register,
             Encoding::Json,
@@ -77,11 +74,7 @@ async fn register(port: u16, name: &str) -> Option<i32> {
 }
 
 async fn wrong_login(port: u16) -> Option<i32> {
-    let mut client = Raw::connect(port).await;
-    client
-        .send_struct(Command::Auth, &raw::auth("nobody", "wrong"))
-        .await;
-    code(client.login_answer().await)
+    code(&Raw::attempt(port, &raw::auth("nobody", "wrong")).await.1)
 }
 
 /// The first client uses up its limits, and the second still has its own.
@@ -113,7 +106,7 @@ async fn admin_limits_are_separate([first, second]: [u16; 2]) {
 
 async fn limits_follow_the_header(setting: &str, header: &str) -> Administered {
     let it = node(&format!("{TRUSTED}{setting}\n")).await;
-    let (client, one) = http_proxy("/", it.cluster.nodes[0].client_port, header);
+    let (client, one) = http_proxy("/", it.cluster.port(0), header);
     let (admin, other) = http_proxy("/", it.cluster.nodes[0].admin_port, header);
     let _nginx = Nginx::start(&(one + &other), "").await;
     client_limits_are_separate(two_clients(client).await).await;
@@ -224,7 +217,7 @@ async fn the_proxy_header_precedes_the_tls_handshake() {
     cluster.client_tls = true;
     cluster.extra = "[limits]\nregistrations_per_address_per_minute = 1\n".to_owned();
     cluster.run_all().await;
-    let (port, block) = tcp_proxy(cluster.nodes[0].client_port);
+    let (port, block) = tcp_proxy(cluster.port(0));
     // Two clients for which nginx speaks TLS.
     let clients = [2, 3].map(|host| (host, free_port().unwrap()));
     let blocks = clients.map(|(host, listen)| {
@@ -243,7 +236,7 @@ async fn the_proxy_header_precedes_the_tls_handshake() {
 #[ignore = "starts processes"]
 async fn the_client_library_and_start_pages_keep_a_path_prefix() {
     let cluster = TestCluster::start(1, &["d0"]).await;
-    let (port, one) = http_proxy("/im/", cluster.nodes[0].client_port, "");
+    let (port, one) = http_proxy("/im/", cluster.port(0), "");
     let (admin, other) = http_proxy("/admin/", cluster.nodes[0].admin_port, "");
     let _nginx = Nginx::start(&(one + &other), "").await;
     let server = Server::at([format!("ws://127.0.0.1:{port}/im/tim").parse().unwrap()]);

@@ -4,7 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::repartition::{Control, await_control_group, start, until};
+use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::{TestCluster, operator, replace_file};
 use std::time::Duration;
 use tim_proto::control::v1::{
@@ -24,19 +24,6 @@ async fn run(mut cluster: TestCluster) -> TestCluster {
     cluster
 }
 
-/// Moves every slot but the first.
-fn split(id: &str, write_pause_max_ms: u32) -> StartRepartitionRequest {
-    StartRepartitionRequest {
-        operation_id: id.to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        from: 0,
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms,
-        ..Default::default()
-    }
-}
-
 /// Returns the error code, if the request is refused.
 async fn update(control: &mut Control, request: UpdateRepartitionRequest) -> Option<String> {
     let reply = control.update_repartition(request).await.unwrap().into_inner();
@@ -52,7 +39,7 @@ fn settings(id: &str) -> UpdateRepartitionRequest {
 
 /// Starts a split whose cut-over cannot meet its limit of 1 ms, and waits until it reports that.
 async fn start_endless_split(control: &mut Control) {
-    assert_eq!(start(control, split("endless", 1)).await, None);
+    assert_eq!(start(control, split_request("endless", 1, 1)).await, None);
     let delayed = until(control, "endless", |repartition| {
         repartition
             .cause
@@ -69,10 +56,7 @@ async fn replace_endless_split(control: &mut Control) -> Repartition {
         operation_id: "endless".to_owned(),
     };
     loop {
-        until(control, "endless", |found| {
-            found.phase() == RepartitionPhase::CatchingUp
-        })
-        .await;
+        until_phase(control, "endless", RepartitionPhase::CatchingUp).await;
         let reply = control
             .cancel_repartition(request.clone())
             .await
@@ -82,15 +66,9 @@ async fn replace_endless_split(control: &mut Control) -> Repartition {
             break;
         }
     }
-    until(control, "endless", |found| {
-        found.phase() == RepartitionPhase::Cancelled
-    })
-    .await;
-    assert_eq!(start(control, split("second", 60_000)).await, None);
-    until(control, "second", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await
+    until_phase(control, "endless", RepartitionPhase::Cancelled).await;
+    assert_eq!(start(control, split_request("second", 1, 60_000)).await, None);
+    until_phase(control, "second", RepartitionPhase::Succeeded).await
 }
 
 /// On real time, because a cutover takes no virtual time and would meet its limit.
@@ -102,13 +80,13 @@ async fn split_honours_its_parameters_and_reports_measurements() {
     let mut control = operator::connect(&cluster, 0).await;
     let unknown = StartRepartitionRequest {
         operation: 99,
-        ..split("unknown", 0)
+        ..split_request("unknown", 1, 0)
     };
     assert_eq!(start(&mut control, unknown).await.as_deref(), Some("TIM-R110"));
     let other_range = StartRepartitionRequest {
         from: 100,
         at: 200,
-        ..split("endless", 0)
+        ..split_request("endless", 1, 0)
     };
     assert_eq!(
         start(&mut control, other_range.clone()).await.as_deref(),
@@ -191,17 +169,16 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
 
     server.sql_in(&source, CREATE).unwrap();
     assert_eq!(
-        start(&mut control, split("refused", 0)).await.as_deref(),
+        start(&mut control, split_request("refused", 1, 0))
+            .await
+            .as_deref(),
         Some("TIM-R111")
     );
     server.sql_in(&source, "DROP TABLE tim_reaction").unwrap();
 
     start_endless_split(&mut control).await;
     server.sql_in(&source, CREATE).unwrap();
-    let failed = until(&mut control, "endless", |found| {
-        found.phase() == RepartitionPhase::Failed
-    })
-    .await;
+    let failed = until_phase(&mut control, "endless", RepartitionPhase::Failed).await;
     let cause = failed.cause.unwrap();
     assert_eq!(cause.code, "TIM-R111");
     assert!(
@@ -218,7 +195,7 @@ async fn held_feature_level_allows_only_a_plain_split() {
     cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
     let cluster = run(cluster).await;
     let mut control = operator::connect(&cluster, 0).await;
-    let plain = split("split", 0);
+    let plain = split_request("split", 1, 0);
     for request in [
         StartRepartitionRequest {
             operation: RepartitionOperation::Move.into(),
@@ -247,10 +224,7 @@ async fn held_feature_level_allows_only_a_plain_split() {
     };
     assert_eq!(update(&mut control, pause).await.as_deref(), Some("TIM-R115"));
     assert_eq!(update(&mut control, settings("split")).await, None);
-    until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,7 +234,7 @@ async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
     let mut control = operator::connect(&cluster, 0).await;
     let throttled = StartRepartitionRequest {
         rows_per_second: 1,
-        ..split("split", 0)
+        ..split_request("split", 1, 0)
     };
     for target in ["d1", ""] {
         let request = StartRepartitionRequest {
@@ -291,7 +265,7 @@ async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
             rollback_window_seconds: u32::MAX,
             ..throttled.clone()
         },
-        split(&"x".repeat(65), 0),
+        split_request(&"x".repeat(65), 1, 0),
     ] {
         assert_eq!(start(&mut control, invalid).await.as_deref(), Some("TIM-R125"));
     }
@@ -307,11 +281,13 @@ async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
 
     let manual = StartRepartitionRequest {
         manual_cutover: true,
-        ..split("split", 0)
+        ..split_request("split", 1, 0)
     };
     assert_eq!(start(&mut control, manual).await, None);
     assert_eq!(
-        start(&mut control, split("second", 0)).await.as_deref(),
+        start(&mut control, split_request("second", 1, 0))
+            .await
+            .as_deref(),
         Some("TIM-R103")
     );
     let rollback = UpdateRepartitionRequest {
@@ -336,13 +312,10 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
     let mut control = operator::connect(&cluster, 0).await;
     let manual = StartRepartitionRequest {
         manual_cutover: true,
-        ..split("split", 0)
+        ..split_request("split", 1, 0)
     };
     assert_eq!(start(&mut control, manual).await, None);
-    until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::ReadyToCutOver
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::ReadyToCutOver).await;
     let shows = |code: &'static str| {
         move |found: &Repartition| found.cause.as_ref().is_some_and(|cause| cause.code == code)
     };
@@ -369,19 +342,13 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
             .cause,
         None
     );
-    let cancelled = until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Cancelled
-    })
-    .await;
+    let cancelled = until_phase(&mut control, "split", RepartitionPhase::Cancelled).await;
     assert!(cancelled.cause.unwrap().detail.contains("partial copy"));
     pair.more(20).await;
 
     server.restart().unwrap();
     server.sql_in(&target, "DROP FUNCTION hang CASCADE").unwrap();
-    assert_eq!(start(&mut control, split("again", 0)).await, None);
-    until(&mut control, "again", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    assert_eq!(start(&mut control, split_request("again", 1, 0)).await, None);
+    until_phase(&mut control, "again", RepartitionPhase::Succeeded).await;
     pair.check_stored(&cluster, 0).await;
 }

@@ -52,8 +52,7 @@ impl Scaling {
         let (token, lines) = make_token("test", "admin");
         let tokens = lines.replace("[[tokens]]", "[[admin.tokens]]");
         cluster.extra = format!("[limits]\nregistrations_per_address_per_minute = 0\n{tokens}");
-        cluster.spawn(0);
-        cluster.ready(0).await;
+        cluster.run(0).await;
         let mut scaling = Self {
             admin: Administered {
                 cluster,
@@ -107,7 +106,7 @@ impl Scaling {
             let lookups = stream::iter(std::mem::take(&mut pending)).map(|index| async move {
                 let path = format!("/accounts/{}/sessions", self.sessions[index].client.node());
                 let (admin, node) = (&self.admin, (index + round) % self.serving);
-                let (_, mut body) = admin.call(node, &admin.read, ("GET", &path), Value::Null).await;
+                let (_, mut body) = admin.get(node, &path).await;
                 (index, body["sessions"].take())
             });
             let results: Vec<_> = lookups.buffer_unordered(CONCURRENT_LOOKUPS).collect().await;

@@ -2,11 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
-use crate::support::{TestCluster, http};
+use crate::support::{self, TestCluster};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -93,7 +92,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
 
 /// Returns the number of acknowledged messages and their total latency, from the first node's metrics.
 async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
-    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let metrics = cluster.metrics(0).await;
     let value = |name: &str| -> f64 {
         let line = metrics.lines().find(|line| line.starts_with(name)).unwrap();
         line.split_whitespace().next_back().unwrap().parse().unwrap()

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support;
 use crate::support::load::Pair;
-use crate::support::{TestCluster, http, operator};
+use crate::support::repartition::split_request;
+use crate::support::{self, TestCluster, http, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
-    DrainRequest, NodeState, RepartitionOperation, RepartitionPhase, RepartitionStatusRequest,
-    StartRepartitionRequest, StatusRequest, UndrainRequest,
+    DrainRequest, NodeState, RepartitionPhase, RepartitionStatusRequest, StatusRequest, UndrainRequest,
 };
 use tim_wire::structs::operation;
 use tim_wire::{Command, TimMessage};
@@ -75,8 +74,7 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
         for pair in &pairs {
             pair.more(50).await;
         }
-        cluster.spawn(victim);
-        cluster.ready(victim).await;
+        cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
     for pair in pairs {
@@ -129,8 +127,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     for pair in &pairs {
         pair.more(50).await;
     }
-    cluster.spawn(2);
-    cluster.ready(2).await;
+    cluster.run(2).await;
     for pair in pairs {
         pair.check().await;
     }
@@ -185,9 +182,9 @@ async fn delivery_continues_after_a_cancelled_drain() {
         .await;
     control.undrain(UndrainRequest::default()).await.unwrap();
     sender.say(&bob, "after").await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("after"));
+    assert_eq!(receiver.text().await, "after");
     receiver.say(&alice, "mine").await;
-    assert_eq!(receiver.message().await.data_string.as_deref(), Some("mine"));
+    assert_eq!(receiver.text().await, "mine");
     receiver.confirm(unconfirmed.unwrap()).await;
 }
 
@@ -270,15 +267,7 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let leader = leader(&cluster).await;
     let other = (leader + 1) % 3;
     let mut control = operator::connect(&cluster, other).await;
-    let request = StartRepartitionRequest {
-        operation_id: "split-1".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        from: 0,
-        at: 524_288,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 1_000,
-        ..Default::default()
-    };
+    let request = split_request("split-1", 524_288, 1_000);
     let started = control
         .start_repartition(request.clone())
         .await
@@ -289,8 +278,7 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     assert_eq!(again.cause, None, "asking twice is asking once");
     cluster.kill(leader);
     succeeded(&mut control).await;
-    cluster.spawn(leader);
-    cluster.ready(leader).await;
+    cluster.run(leader).await;
     for index in 0..3 {
         cluster
             .until(index, "/status", "the new map", |_, body| {

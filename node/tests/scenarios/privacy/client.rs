@@ -2,13 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use super::keys::eventually;
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{PATIENCE, TestCluster, eventually};
 use serde_json::Value;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -195,7 +194,7 @@ async fn devices_exchange_content_that_the_server_never_sees() {
     Box::pin(rooms(&mut alice, &mut bob)).await;
 
     let path = format!("/accounts/{}/history/{}?limit=100", alice.id(), bob.id());
-    let (_, history) = admin.call(0, &admin.admin, ("GET", &path), Value::Null).await;
+    let (_, history) = admin.api("GET", &path, Value::Null).await;
     let webhooks = |hook: &Receiver| Value::from(hook.events()).to_string();
     let is_complete =
         |hook: &Receiver| ["message.edited", "message.reacted"].map(|kind| webhooks(hook).contains(kind));
@@ -406,7 +405,7 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
     }
     deployment.run_all().await;
     let (east, west) = (&deployment[EAST], &deployment[WEST]);
-    let [east_port, west_port] = [east, west].map(|cluster| [cluster.nodes[0].client_port]);
+    let [east_port, west_port] = [east, west].map(|cluster| [cluster.port(0)]);
     east.friends("alice", "bob").await;
     deployment.in_sync().await;
     let bob_key = RecoveryKey::generate();
@@ -453,7 +452,7 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
         (EAST, "bob-2"),
     ] {
         let cluster = &deployment[site];
-        let device = Box::pin(Device::connect(cluster, &[cluster.nodes[0].client_port], name)).await;
+        let device = Box::pin(Device::connect(cluster, &[cluster.port(0)], name)).await;
         eventually("the identity", async || {
             let status = Box::pin(device.encryption.device().await.sync()).await;
             devices.is_empty() || status.unwrap() != Status::NotSetUp

@@ -7,9 +7,10 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{OPEN, to_room};
+use crate::support::person::{DIRECT_HISTORY, business_request, direct, texts};
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, http};
+use crate::support::{TestCluster, eventually, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_store::Recipient;
@@ -17,7 +18,7 @@ use tim_wire::extension::message::{ATTACHMENT, EDIT, REACTION};
 use tim_wire::extension::{TimAttachment, TimRequest, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
-use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, WireStruct as _};
+use tim_wire::{Command, Encoding, TimAck, TimMessage, TimReq};
 
 const FILE: &[u8] = b"the file";
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -44,12 +45,8 @@ impl Scene {
             hook.port
         );
         let it = Administered::start_on(cluster.with_attachments(""), &more).await;
-        let port = it.cluster.nodes[0].client_port;
+        let port = it.cluster.port(0);
         Self { it, hook, port }
-    }
-
-    async fn api(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
-        self.it.call(0, &self.it.admin, (method, path), body).await
     }
 
     /// Returns a session of the account's phone, and its offline messages.
@@ -69,18 +66,18 @@ impl Scene {
         let upload = reserve(client, upload).await;
         assert_eq!(self.transfer("PUT", &upload.path).await, 201);
         message.extend = Some([(ATTACHMENT.to_owned(), upload.id)].into());
-        send(client, &message).await
+        client.echo_of(&message).await.mid.unwrap()
     }
 
     async fn delete_account(&self, id: &str) {
         assert_eq!(
-            self.api("DELETE", &format!("/accounts/{id}"), Value::Null)
+            self.it
+                .api("DELETE", &format!("/accounts/{id}"), Value::Null)
                 .await
                 .0,
             202
         );
-        eventually(async || self.api("GET", "/deletions", Value::Null).await.1["deletions"] == json!([]))
-            .await;
+        self.it.await_deletions(0).await;
     }
 
     /// Lets the endpoint accept `count` events, and returns their sorted texts.
@@ -99,34 +96,6 @@ impl Scene {
         let mut texts: Vec<String> = self.hook.events().iter().map(text).collect();
         texts.sort_unstable();
         texts
-    }
-}
-
-async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, poll).await.unwrap();
-}
-
-fn direct(peer: &str, od_type: i8, mid: Option<i64>, text: &str) -> TimMessage {
-    TimMessage {
-        mid,
-        data_string: (!text.is_empty()).then(|| text.to_owned()),
-        ..TimMessage::direct(peer, od_type)
-    }
-}
-
-/// Returns the `mid` of the echo.
-async fn send(client: &mut Raw, message: &TimMessage) -> i64 {
-    client.send_struct(Command::Message, message).await;
-    loop {
-        let echo = client.message().await;
-        if (echo.od_type, &echo.data_string) == (message.od_type, &message.data_string) {
-            return echo.mid.unwrap();
-        }
     }
 }
 
@@ -155,17 +124,9 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str, other: Option<&str>) -> T
         req_str: Some("come in".to_owned()),
         ..TimReq::default()
     };
-    client.send_struct(Command::Business, &request).await;
-    let ack = client.ack(Command::Business).await;
+    let ack = client.ack_of(Command::Business, &request).await;
     assert!(ack.ok, "{ack:?}");
     ack
-}
-
-fn texts(messages: impl IntoIterator<Item = TimMessage>) -> Vec<String> {
-    messages
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -185,27 +146,30 @@ async fn deleted_room_is_unreadable_and_releases_its_files() {
     for (od_type, text) in [(EDIT, "an edit"), (REACTION, "+1"), (31, "for applications")] {
         let mut message = to_room(&room, od_type, text);
         message.mid = Some(mid).filter(|_| od_type != 31);
-        send(&mut alice, &message).await;
+        alice.echo_of(&message).await;
     }
     // The file is not on the newest page of history.
     for number in 0..110 {
-        send(&mut alice, &to_room(&room, NORMAL, &number.to_string())).await;
+        alice.send_text_in(&room, &number.to_string()).await;
     }
     let attachment = format!("/rooms/{room}/history/{mid}/attachment");
-    let (_, issued) = scene.api("GET", &attachment, Value::Null).await;
+    let (_, issued) = scene.it.api("GET", &attachment, Value::Null).await;
     let path = issued["path"].as_str().unwrap();
     assert_eq!(scene.transfer("GET", path).await, 200);
 
     let deletion = format!("/rooms/{room}?removeMembers=true");
-    assert_eq!(scene.api("DELETE", &deletion, Value::Null).await.0, 204);
+    assert_eq!(scene.it.api("DELETE", &deletion, Value::Null).await.0, 204);
     let (_, missed) = scene.login("bob").await;
     assert_eq!(missed.last().unwrap().bn_type, Some(business::KICK_ROOM));
     assert_eq!(texts(missed), ["come in"]);
     assert_eq!(scene.transfer("GET", path).await, 404);
     for path in [attachment, format!("/rooms/{room}/history")] {
-        assert_eq!(scene.api("GET", &path, Value::Null).await.0, 404, "{path}");
+        assert_eq!(scene.it.api("GET", &path, Value::Null).await.0, 404, "{path}");
     }
-    eventually(async || scene.it.cluster.attachment_files().is_empty()).await;
+    eventually("the files are deleted", async || {
+        scene.it.cluster.attachment_files().is_empty()
+    })
+    .await;
     let limits = alice.call(request(op::INFO)).await.limits.unwrap();
     assert_eq!(limits.attachment_used_bytes, 0);
     assert_eq!(scene.webhook_texts(114).await, ["omitted"; 114]);
@@ -241,6 +205,7 @@ async fn whatever_revokes_a_login_token_revokes_attachment_paths() {
 
         for (method, path, body) in &calls {
             let (code, body) = scene
+                .it
                 .api(method, &format!("/accounts/{id}/{path}"), body.clone())
                 .await;
             assert!(code < 300, "{body}");
@@ -299,14 +264,9 @@ async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
     for (site, name) in [(EAST, "east"), (WEST, "west")] {
         assert_eq!(sites[site].login(0, name).await.offline().await, [], "{name}");
         let mut founder = sites[site].login(0, "founder").await;
-        let bans = TimReq {
-            rtype: Some(business::BLOCK_ROOM_MEMBER_LIST),
-            node: Some(room.clone()),
-            ..TimReq::default()
-        };
+        let bans = business_request(business::BLOCK_ROOM_MEMBER_LIST, &room, None);
         founder.send_struct(Command::Business, &bans).await;
-        let bans = founder.frame(Command::Nodes).await;
-        let bans = TimNodes::decode_payload(&bans.payload, founder.encoding).unwrap();
+        let bans = founder.nodes().await;
         assert_eq!(bans.nodelist.unwrap(), ids[5..], "{name}");
     }
 }
@@ -337,23 +297,20 @@ async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
         );
         assert!(anna.try_call(download("otto", mid)).await.error.is_some());
         assert_eq!(scene.transfer("GET", &path).await, 403);
-        anna.send_struct(Command::BurnMessage, &direct("otto", BURN, Some(mid), ""))
-            .await;
-        let error = anna.ack(Command::BurnMessage).await.error;
+        let error = anna
+            .ack_of(Command::BurnMessage, &direct("otto", BURN, Some(mid), ""))
+            .await
+            .error;
         assert_eq!(error.and_then(|error| error.code), Some(4104));
         anna.close().await;
-        send(&mut otto, &direct("anna", NORMAL, None, &new)).await;
+        otto.send_text("anna", &new).await;
         let (mut anna, missed) = scene.login("anna").await;
         assert_eq!(texts(missed), [new.as_str()]);
         assert_eq!(history(&mut anna, "otto").await, [new.as_str()]);
-        let pull = TimReq {
-            rtype: Some(1),
-            node: Some("otto".to_owned()),
-            req_int: Some(0),
-            req_int2: Some(10),
-            ..TimReq::default()
-        };
-        assert_eq!(texts(anna.pull(&pull).await), [new.as_str()]);
+        assert_eq!(
+            texts(anna.newest(DIRECT_HISTORY, "otto", 10).await),
+            [new.as_str()]
+        );
         let list = anna.call(request(op::CONVERSATIONS)).await.conversations.unwrap();
         assert_eq!(list.iter().map(|item| item.unread).collect::<Vec<_>>(), [1]);
         anna.close().await;
@@ -378,28 +335,24 @@ async fn webhooks_neither_store_nor_send_erased_or_replaced_text() {
     ];
     let mut mid = 0;
     for (number, changes) in changes.into_iter().enumerate() {
-        mid = send(
-            &mut anna,
-            &direct("otto", NORMAL, None, &format!("gone: {number}")),
-        )
-        .await;
+        mid = anna
+            .send_text("otto", &format!("gone: {number}"))
+            .await
+            .mid
+            .unwrap();
         for (od_type, text) in changes {
-            send(&mut anna, &direct("otto", *od_type, Some(mid), text)).await;
+            anna.echo_of(&direct("otto", *od_type, Some(mid), text)).await;
         }
     }
     let deletion = format!("/accounts/anna/history/otto/{mid}");
-    assert!(scene.api("DELETE", &deletion, Value::Null).await.0 < 300);
-    send(&mut anna, &direct("otto", NORMAL, None, "kept: message")).await;
+    assert!(scene.it.api("DELETE", &deletion, Value::Null).await.0 < 300);
+    anna.send_text("otto", "kept: message").await;
     // The next owner's note takes the position of the first one's.
     let (mut ida, _) = scene.login("ida").await;
-    send(&mut ida, &direct("otto", NORMAL, None, "gone: with its sender")).await;
-    send(&mut ida, &direct("ida", NORMAL, None, "gone: note")).await;
+    ida.send_text("otto", "gone: with its sender").await;
+    ida.send_text("ida", "gone: note").await;
     scene.delete_account("ida").await;
-    send(
-        &mut scene.login("ida").await.0,
-        &direct("ida", NORMAL, None, "kept: note"),
-    )
-    .await;
+    scene.login("ida").await.0.send_text("ida", "kept: note").await;
 
     let (database, _) = Databases::of(&scene.it.cluster).await.at(b"any");
     let queued = database.waiting_events(Recipient::Webhook, 100).await.unwrap();

@@ -8,20 +8,18 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
 use crate::support::raw::{Raw, auth};
-use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{PATIENCE, TestCluster, operator};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
+use crate::support::{TestCluster, eventually, operator};
 use bytes::Bytes;
-use std::time::Duration;
 use tim_core::account_keys::KeysUpdate;
 use tim_core::id::AccountId;
 use tim_core::placement;
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::extension::message::{ENCRYPTED_PLACEHOLDER, KEY_EPOCH, REACTION};
 use tim_wire::extension::{TimKeyBox, TimRequest, TimResponse, TimSessionName, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::NORMAL;
-use tim_wire::{Command, Encoding, TimAck, TimError, TimMessage, TimReq, WireStruct};
-use tokio::time::Instant;
+use tim_wire::{Command, Encoding, TimAck, TimError, TimMessage, WireStruct};
 
 /// A data centre may not know yet that a session in the other one has ended.
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -46,14 +44,6 @@ fn assert_error(error: Option<TimError>, code: i32, text: &str) {
     );
 }
 
-pub(super) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 impl User {
     async fn login(cluster: &TestCluster, node: usize, (name, id): (&str, &str), chat: TimRequest) -> Self {
         let encoding = if name == "alice" {
@@ -61,8 +51,7 @@ impl User {
         } else {
             Encoding::Json
         };
-        let mut client = Raw::messenger(cluster.nodes[node].client_port, name, Some("phone"), encoding).await;
-        client.offline().await;
+        let client = Raw::online(cluster.port(node), name, Some("phone"), encoding).await;
         let id = id.to_owned();
         Self { id, client, chat }
     }
@@ -197,24 +186,12 @@ impl User {
 
     /// Returns the next ordinary message.
     async fn receive(&mut self) -> TimMessage {
-        loop {
-            let message = self.client.message().await;
-            if message.od_type == NORMAL {
-                return message;
-            }
-        }
+        self.client.skip_to(|message| message.od_type == NORMAL).await
     }
 
     /// Creates an encrypted room with another member, and selects it.
     async fn found_room(&mut self, member: &str) {
-        let mut business = TimReq {
-            rtype: Some(business::NEW_ROOM),
-            node: Some("topic".to_owned()),
-            req_int: Some(PRIVATE),
-            ..TimReq::default()
-        };
-        self.client.send_struct(Command::Business, &business).await;
-        let room = self.client.ack(Command::Business).await.n.unwrap();
+        let room = self.client.new_room(PRIVATE, &[]).await;
         self.chat = in_room("", &room);
         self.call(self.request(op::ENCRYPT)).await;
         let list = TimRequest {
@@ -224,10 +201,9 @@ impl User {
             ..self.request(op::PUT_MEMBER_LIST)
         };
         self.call(list).await;
-        (business.rtype, business.req_int) = (Some(business::PULL_ROOM), None);
-        (business.node, business.node2) = (Some(room), Some(member.to_owned()));
-        self.client.send_struct(Command::Business, &business).await;
-        assert!(self.client.ack(Command::Business).await.ok);
+        self.client
+            .performs(business::PULL_ROOM, &room, Some(member))
+            .await;
     }
 }
 
@@ -345,10 +321,7 @@ async fn only_the_current_epoch_is_accepted(
     let epoch = alice.start_session().await;
     let first = alice.message(1, &epoch);
     let mid = alice.submit(&first).await.unwrap();
-    assert_eq!(
-        old_client.message().await.data_string.unwrap(),
-        ENCRYPTED_PLACEHOLDER
-    );
+    assert_eq!(old_client.text().await, ENCRYPTED_PLACEHOLDER);
     old_client.ping().await;
     assert_eq!(bob.receive().await.data_binary, first.data_binary);
     assert!(bob.has_grant(&alice.id, &epoch).await);
@@ -404,7 +377,7 @@ async fn deletion_removes_keys_and_grants(
     for session in [&mut alice.client, &mut other_session] {
         session.ack(Command::Logout).await;
     }
-    let mut refused = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut refused = Raw::connect(cluster.port(0)).await;
     refused.send_struct(Command::Auth, &auth("alice", "secret")).await;
     assert!(!refused.login_answer().await.ok);
 
@@ -452,14 +425,7 @@ async fn epoch_changes_lose_nothing(engines: &[Kind]) {
     bob.chat = alice.chat.clone();
 
     let mut control = operator::connect(&cluster, 0).await;
-    let split = StartRepartitionRequest {
-        operation_id: "split".to_owned(),
-        operation: RepartitionOperation::Split.into(),
-        at: 1,
-        target_database: "d1".to_owned(),
-        write_pause_max_ms: 60_000,
-        ..Default::default()
-    };
+    let split = split_request("split", 1, 60_000);
     assert_eq!(start(&mut control, split).await, None);
     let mut epoch = alice.start_session().await;
     for id in 1..=40 {
@@ -488,10 +454,7 @@ async fn epoch_changes_lose_nothing(engines: &[Kind]) {
             cluster.kill(2);
         }
     }
-    until(&mut control, "split", |found| {
-        found.phase() == RepartitionPhase::Succeeded
-    })
-    .await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 
     let history = bob.call(bob.request(op::HISTORY)).await.messages.unwrap();
     assert_eq!(history.len(), 40);

@@ -76,7 +76,7 @@ async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {
             .await;
     }
     cluster.register(0, "alice").await;
-    Raw::messenger(cluster.nodes[0].client_port, "alice", None, Encoding::Json).await
+    Raw::messenger(cluster.port(0), "alice", None, Encoding::Json).await
 }
 
 fn data(data: &[u8]) -> TimMailboxRequest {
@@ -104,7 +104,7 @@ struct Visitor {
 
 impl Visitor {
     async fn connect(cluster: &TestCluster, node: usize) -> Self {
-        let mut raw = Raw::connect(cluster.nodes[node].client_port).await;
+        let mut raw = Raw::connect(cluster.port(node)).await;
         raw.encoding = [Encoding::Json, Encoding::Thrift][node];
         Self::on(raw).await
     }
@@ -208,9 +208,12 @@ async fn only_the_right_keys_are_accepted(reader: &Visitor, writer: &mut Visitor
 
 #[tokio::test(start_paused = true)]
 async fn keys_and_tokens_authorise_and_entries_reach_other_nodes_in_order() {
-    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
-    cluster.extra = "[mailboxes]\ntokens_per_day = 3\nentries_max = 100\n".to_owned();
-    cluster.run_all().await;
+    let cluster = TestCluster::start_with(
+        2,
+        &["d0", "d1"],
+        "[mailboxes]\ntokens_per_day = 3\nentries_max = 100\n",
+    )
+    .await;
     cluster.see_each_other(2).await;
     let mut alice = account(&cluster).await;
     let mut reader = Visitor::connect(&cluster, 1).await;
@@ -277,18 +280,19 @@ async fn keys_and_tokens_authorise_and_entries_reach_other_nodes_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.extra =
+    let cluster = TestCluster::start_with(
+        1,
+        &["d0"],
         "[mailboxes]\nconnections_max = 2\nsubscriptions_per_node_max = 1\nrequests_per_second = 10\n\
-        entry_days = 1\nidle_days = 3\n"
-            .to_owned();
-    cluster.run_all().await;
+        entry_days = 1\nidle_days = 3\n",
+    )
+    .await;
     let mut alice = account(&cluster).await;
     let (mut reader, mut writer) = (
         Visitor::connect(&cluster, 0).await,
         Visitor::connect(&cluster, 0).await,
     );
-    let mut third = Raw::connect(cluster.nodes[0].client_port).await;
+    let mut third = Raw::connect(cluster.port(0)).await;
     assert_eq!(code(&third.try_call(request(op::MAILBOX_INFO)).await), 5104);
     assert_eq!(third.closed().await, Some(1013));
     reader.create(&mut alice, 1, None).await;
@@ -333,11 +337,9 @@ async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
         ("[mailboxes]\nenabled = false\n", 3, "mailboxes.enabled"),
         ("[upgrade]\nhold_feature_level = 2\n", 2, "feature level 3"),
     ] {
-        let mut cluster = TestCluster::prepare(1, &["d0"]);
-        cluster.extra = config.to_owned();
-        cluster.run_all().await;
+        let cluster = TestCluster::start_with(1, &["d0"], config).await;
         let mut alice = account_at_level(&cluster, level).await;
-        let mut raw = Raw::connect(cluster.nodes[0].client_port).await;
+        let mut raw = Raw::connect(cluster.port(0)).await;
         for (client, op) in [(&mut alice, op::MAILBOX_TOKENS), (&mut raw, op::MAILBOX_INFO)] {
             let error = client.try_call(request(op)).await.error.unwrap();
             let info = error.info.unwrap();

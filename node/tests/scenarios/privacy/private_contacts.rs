@@ -9,10 +9,10 @@
 mod evidence;
 mod outages;
 
-use crate::support::PATIENCE;
-use crate::support::federation::users::{Owner, eventually};
+use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::raw::DOMAIN;
+use crate::support::{PATIENCE, eventually};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use evidence::{Record, Subject, Tracing, account_key, link};
 use std::path::PathBuf;

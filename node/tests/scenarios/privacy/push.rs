@@ -7,6 +7,7 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request};
 use crate::support::people::{OPEN, People, to_room};
+use crate::support::person::direct;
 use crate::support::raw::Raw;
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
@@ -46,8 +47,7 @@ async fn refusal(client: &mut Raw, request: TimRequest) -> (i32, String) {
 /// Logs a device in until it has confirmed everything durably.
 async fn caught_up(cluster: &TestCluster, name: &str, device: &str) -> Raw {
     loop {
-        let mut client =
-            Raw::messenger(cluster.nodes[0].client_port, name, Some(device), Encoding::Json).await;
+        let mut client = Raw::messenger(cluster.port(0), name, Some(device), Encoding::Json).await;
         if client.offline().await.is_empty() {
             return client;
         }
@@ -231,7 +231,7 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
             .0
     };
     let listed = async || {
-        let (_, list) = it.call(0, &it.read, ("GET", &path), Value::Null).await;
+        let (_, list) = it.get(0, &path).await;
         let mut list = list["registrations"].as_array().unwrap().clone();
         list.sort_by_key(|item| item["device"].to_string());
         let describe = |item: &Value| format!("{} {}", item["device"], item.get("dueUnixMillis").is_some());
@@ -311,11 +311,9 @@ async fn refused_credentials_show_in_the_status_and_the_metrics() {
 }
 
 async fn revoke(client: &mut Raw, to: &str, mid: Option<i64>) {
-    let revoke = TimMessage {
-        mid,
-        ..TimMessage::direct(to, operation::REVOKE)
-    };
-    client.send_struct(Command::Message, &revoke).await;
+    client
+        .send_struct(Command::Message, &direct(to, operation::REVOKE, mid, ""))
+        .await;
     client.message().await;
 }
 

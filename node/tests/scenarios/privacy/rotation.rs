@@ -6,7 +6,6 @@ use crate::support::authority::base64_key;
 use crate::support::load::Pair;
 use crate::support::repartition::await_control_group;
 use crate::support::{TestCluster, replace_file};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
@@ -57,16 +56,10 @@ pub(super) fn write_ring(cluster: &TestCluster, keys: &[u8]) {
     replace_file(&cluster.directory.path().join("storage.key"), &lines.join("\n"));
 }
 
-pub(super) async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
-    let fits = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
-    cluster.until(node, "/status", what, fits).await;
-}
-
 async fn until_cause(cluster: &TestCluster, node: usize, code: &str) {
-    until(cluster, node, code, |status| {
-        status["causes"].to_string().contains(code)
-    })
-    .await;
+    cluster
+        .until_status(node, code, |status| status["causes"].to_string().contains(code))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,17 +80,19 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     let (paused, third) = ((leader + 1) % 3, (leader + 2) % 3);
     python(&cluster, PAUSE, Some(cluster.pid(paused)));
     write_ring(&cluster, &[7, 8]);
-    until(&cluster, third, "the new key is active", |status| {
-        status["storageKey"]["active"] == 2
-    })
-    .await;
+    cluster
+        .until_status(third, "the new key is active", |status| {
+            status["storageKey"]["active"] == 2
+        })
+        .await;
     cluster.kill(leader);
     cluster.resume(paused);
     for node in [paused, third] {
-        until(&cluster, node, "the rotation is complete", |status| {
-            status["storageKey"]["completed"] == 2
-        })
-        .await;
+        cluster
+            .until_status(node, "the rotation is complete", |status| {
+                status["storageKey"]["completed"] == 2
+            })
+            .await;
     }
 
     // Running nodes keep the key. One that starts without it waits for the file.

@@ -1,7 +1,8 @@
 //! A scripted cluster that signs and ships whatever the test gives it. It does not listen, and has no cluster record.
 
-use super::users::{Master, User, eventually};
+use super::users::{Master, User};
 use super::{Federation, NETWORK};
+use crate::support::eventually;
 use bytes::Bytes;
 use tim_core::conversation::{
     Creation, EntryKind, EventRef, Leaders, Operation, Part, RoomOperation, Side, Write,

@@ -2,13 +2,13 @@
 
 use super::{Federation, NETWORK};
 use crate::support::PATIENCE;
+pub use crate::support::eventually;
 use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
 use crate::support::raw::Raw;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 use tim_federation::{
     Address, ClusterId, Ed25519, Ed25519Key, HostRecord, JoinProof, Network, Record as _, Signer as _,
 };
@@ -25,15 +25,6 @@ const SCHEME: Network<'static> = Network {
     name: NETWORK,
     verifier: &Ed25519,
 };
-
-/// Polls until a condition holds.
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
 
 /// A user's master key, derived from a number.
 #[derive(Debug, Clone, Copy)]
@@ -142,10 +133,7 @@ pub async fn token_login(port: u16, token: &str, device: &str) -> (Raw, TimAck) 
         token: Some(Token::Text(token.to_owned())),
         ..messenger_auth("", Some(device))
     };
-    let mut client = Raw::connect(port).await;
-    client.send_struct(Command::Auth, &auth).await;
-    let ack = client.login_answer().await;
-    (client, ack)
+    Raw::attempt(port, &auth).await
 }
 
 /// Registers `name`, joins with this cluster as the only host (record version 1), logs in as the device "phone" and stores keys.
@@ -343,4 +331,24 @@ impl User {
         assert!(ack.ok, "{ack:?}");
         friend.notice(business::PULL_ROOM).await;
     }
+}
+
+#[track_caller]
+pub fn assert_error(error: Option<TimError>, text: &str) {
+    let error = error.unwrap();
+    assert!(error.info.as_ref().unwrap().contains(text), "{error:?}");
+}
+
+/// Adds the cluster `second` as a standby of an address that only `first` hosts, under the local account `name`.
+pub async fn add_standby(
+    net: &Federation,
+    (first, second): (usize, usize),
+    name: &str,
+    master: Master,
+) -> Owner {
+    let mut standby = Owner::register(net, second, name).await;
+    let join = standby.join_request(master, 2, &[net.id(first), net.id(second)]);
+    standby.client.call(join).await;
+    standby.until_state(Some(hosting::ACTIVE)).await;
+    standby
 }

@@ -20,9 +20,8 @@ struct Site {
 
 impl Site {
     async fn start(config: &str) -> Self {
-        let mut cluster = TestCluster::prepare(1, &["d0"]);
-        cluster.extra = format!("[mailboxes]\n{config}\n");
-        cluster.run_all().await;
+        let extra = format!("[mailboxes]\n{config}\n");
+        let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
         let (_, bob_id) = cluster.friends("carol", "bob").await;
         let (carol, bob) = (cluster.login(0, "carol").await, cluster.login(0, "bob").await);
         let mut owner = Visitor::connect(&cluster, 0).await;
@@ -38,7 +37,7 @@ impl Site {
     /// Connects from 127.0.0.`host`, after the node has noticed closed connections.
     async fn connect(&self, host: u8) -> Raw {
         virtual_time::settle();
-        let (socket, port) = (TcpSocket::new_v4().unwrap(), self.cluster.nodes[0].client_port);
+        let (socket, port) = (TcpSocket::new_v4().unwrap(), self.cluster.port(0));
         socket.bind(([127, 0, 0, host], 0).into()).unwrap();
         let stream = socket.connect(([127, 0, 0, 1], port).into()).await.unwrap();
         stream.set_nodelay(true).unwrap();
@@ -61,7 +60,7 @@ impl Site {
 
     async fn chat(&mut self) {
         self.carol.say(&self.bob_id, "hello").await;
-        assert_eq!(self.bob.message().await.data_string.unwrap(), "hello");
+        assert_eq!(self.bob.text().await, "hello");
     }
 
     /// Returns the sample of `tim.limit.refused` for a key.

@@ -1,15 +1,13 @@
 //! Mailboxes through a drain, over TLS, and through a key rotation and a restore.
 
 use super::{DAY, GUEST, RIVAL, Visitor, account, after, data, token};
-use crate::privacy::rotation::{key_ids, until, write_ring};
+use crate::privacy::rotation::{key_ids, write_ring};
 use crate::support::messenger::request;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, node_binary, operator};
+use crate::support::{TestCluster, operator};
 use futures::future::join_all;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
-use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_proto::control::v1::DrainRequest;
@@ -39,7 +37,7 @@ async fn draining_node_serves_mailbox_connections_until_it_closes_them_in_turn()
     };
     control.drain(drain).await.unwrap();
     cluster.see_each_other_at(0, 1).await;
-    let mut late = Raw::connect(cluster.nodes[1].client_port).await;
+    let mut late = Raw::connect(cluster.port(1)).await;
     late.send_request(request(op::MAILBOX_INFO)).await;
     assert_eq!(late.closed().await, Some(1012));
     assert_eq!(writer.put(1, b"to the draining node").await, 0);
@@ -68,7 +66,7 @@ async fn tls_tunnel(cluster: &TestCluster) -> u16 {
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let (connector, target) = (TlsConnector::from(Arc::new(config)), cluster.nodes[0].client_port);
+    let (connector, target) = (TlsConnector::from(Arc::new(config)), cluster.port(0));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
@@ -101,16 +99,6 @@ async fn largest_entries_and_the_frame_limit_work_over_tls() {
     assert_eq!(reader.event().await.entries[0].data, "live");
     writer.raw.send(vec![98; 40 << 10].into()).await;
     assert_eq!(writer.raw.closed().await, Some(1009));
-}
-
-/// Runs `tim-node` with the first node's configuration.
-fn run(cluster: &TestCluster, arguments: [&str; 2], place: &Path) {
-    cluster.write_configs();
-    let config = cluster.nodes[0].directory.join("node.toml");
-    let mut command = Command::new(node_binary());
-    command.args(arguments).arg(place).arg("--config").arg(config);
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
 }
 
 /// Fills mailbox 1 and trims its first entry, uses the invitation of mailbox 2, and deletes mailbox 3.
@@ -148,17 +136,18 @@ async fn full_entries_positions_and_tokens_survive_a_key_rotation_and_a_restore(
 
     let old = key_ids(&source);
     write_ring(&source, &[7, 8]);
-    until(&source, 0, "the rotation is complete", |status| {
-        status["storageKey"]["completed"] == 2
-    })
-    .await;
+    source
+        .until_status(0, "the rotation is complete", |status| {
+            status["storageKey"]["completed"] == 2
+        })
+        .await;
     let new = key_ids(&source);
     assert!(new.len() == 1 && new != old, "{new:?}");
     is_as_filled(&source, &page).await;
 
     let place = source.directory.path().join("backup");
     source.kill(0);
-    run(&source, ["backup", "--to"], &place);
+    source.subcommand(&["backup", "--to"], &place).unwrap();
     source.run_all().await;
     let mut reader = is_as_filled(&source, &page).await;
     assert_eq!(reader.put(1, b"lost").await, 0);
@@ -168,7 +157,7 @@ async fn full_entries_positions_and_tokens_survive_a_key_rotation_and_a_restore(
 
     let mut target = TestCluster::prepare(1, &["a", "b", "c"]);
     write_ring(&target, &[7, 8]);
-    run(&target, ["restore", "--from"], &place);
+    target.subcommand(&["restore", "--from"], &place).unwrap();
     target.run_all().await;
     let mut visitor = is_as_filled(&target, &page).await;
     assert_eq!(visitor.run(op::CREATE_MAILBOX, (4, 4), unspent).await, 0);

@@ -94,7 +94,7 @@ async fn full_stalled_cluster_of_a_contact_does_not_lock_the_device() {
 /// Returns a URL of the cluster `ALPHA`. After the task is aborted, it accepts no connection, but does not refuse one.
 async fn other_url(net: &Federation) -> (String, JoinHandle<()>, Arc<TcpListener>) {
     let listener = Arc::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (accepting, port) = (Arc::clone(&listener), net[ALPHA].nodes[0].client_port);
+    let (accepting, port) = (Arc::clone(&listener), net[ALPHA].port(0));
     let task = tokio::spawn(async move {
         while let Ok((mut client, _)) = accepting.accept().await {
             let mut node = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
