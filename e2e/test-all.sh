@@ -183,8 +183,8 @@ style_tier() {
     step "chat page's copy of the SDK" node/edge/chat/generate-sdk --check
     step "WebAssembly module" node/client/e2ee/wasm/generate --check
     step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
-    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push examples/bot
-    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py e2e/fixtures/generate.py examples/bot
+    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push examples/bot
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "clippy" clippy_warnings
 }
@@ -194,11 +194,14 @@ mysql_tier() {
         TIM_TEST_MYSQL=1 step "store on MySQL 8.4" store_tests mariadb
 }
 
-# TIM_TEST_RELEASED_NODE may name a prebuilt binary of the last release.
+# TIM_TEST_RELEASED_NODE and TIM_TEST_RELEASED_NODE_0_2 may name prebuilt binaries of the last release and of 0.2.0.
 upgrade_tier() {
-    [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the released node" e2e/build-released-node || return
+    step "API of the last release" e2e/release/check-api
+    [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the last release" e2e/build-released-node || return
+    [ -n "${TIM_TEST_RELEASED_NODE_0_2:-}" ] || step "build 0.2.0" e2e/build-released-node 0.2.0 || return
     TIM_TEST_RELEASED_NODE=${TIM_TEST_RELEASED_NODE:-$(e2e/build-released-node)} \
-        step "with the last release" nextest --profile upgrade
+        TIM_TEST_RELEASED_NODE_0_2=${TIM_TEST_RELEASED_NODE_0_2:-$(e2e/build-released-node 0.2.0)} \
+        step "with the releases" nextest --profile upgrade
 }
 
 docs_tier() { RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --no-deps --quiet; }
