@@ -4,5 +4,6 @@ mod effects;
 mod error_codes;
 mod generated_files;
 mod layers;
+mod links;
 mod monitoring;
 mod selectors;
