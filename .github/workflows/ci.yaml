@@ -14,7 +14,27 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  # The README's two commands, without root. The scenarios on virtual time are compiled only on Linux.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the toolchain in rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Start, scale and stop a cluster
+        run: |
+          cargo tim up --detach
+          cargo tim scale chat --replicas 4 --wait
+          cargo tim status
+          cargo tim down
+          if pgrep -l tim-node; then exit 1; fi
+      - name: Run the tests
+        run: cargo test --locked --no-fail-fast
+
+  linux:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
