@@ -36,25 +36,25 @@ async fn check_seeds(topology: Topology, seeds: Vec<u64>) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn cluster_agrees_with_the_model() {
     check_seeds(Topology::Cluster, seeds_or(CLUSTER_SEEDS)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_data_centers_agree_with_the_model() {
     check_seeds(Topology::DataCenters, seeds_or(DATA_CENTER_SEEDS)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_many_histories_in_a_cluster() {
     let seeds = seeds_or(&Vec::from_iter(1_000..1_012));
     check_seeds(Topology::Cluster, seeds).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_many_histories_in_data_centers() {
     let seeds = seeds_or(&Vec::from_iter(1_000..1_012));
@@ -62,7 +62,7 @@ async fn full_many_histories_in_data_centers() {
 }
 
 /// The scans delete rows that a repartition has left, an old entry, an unused mailbox and a tombstone.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_expiry_scans_agree_with_the_model() {
     let by_owner = |mailbox, op| Action::Call(1, mailbox, Key::Owner, Proof::Valid, op);

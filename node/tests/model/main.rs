@@ -126,28 +126,28 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
     ))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn generated_histories_agree_with_the_model() {
     check_seeds(Mode::Cluster, seeds_or(CLUSTER_SEEDS)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn linked_data_centers_agree_with_the_model() {
     check_seeds(Mode::DataCenters, seeds_or(LINKED_SEEDS)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn cut_data_centers_converge() {
     check_seeds(Mode::CutDataCenters, seeds_or(CUT_SEEDS)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn federated_clusters_converge() {
     check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
 }
 
 /// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_ten_thousand_histories() {
     let Range { start, end } = chosen_seeds().unwrap_or(100..10_100);

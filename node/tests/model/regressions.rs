@@ -187,18 +187,18 @@ async fn check_histories(mode: Mode, histories: &[&[Action]]) {
     assert!(violations.is_empty(), "{violations:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn known_histories_hold_in_a_cluster() {
     check_histories(Mode::Cluster, &[&HISTORIES[..], &LOCAL_HISTORIES].concat()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn known_histories_hold_across_data_centers() {
     check_histories(Mode::DataCenters, &HISTORIES).await;
 }
 
 /// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn revocations_hold_after_a_cut() {
     let before = [
         Api(Admin, AddMember(0, 1)),
@@ -230,7 +230,7 @@ async fn revocations_hold_after_a_cut() {
 }
 
 /// User 1 is its cluster's only member, and revokes its message around its departure.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn former_members_erasure_reaches_all_clusters() {
     let (cut, revoke) = ([Fault(Cut(0, 1)), Fault(Cut(1, 2))], As(1, Modern, Revoke(1)));
     let (remove, ban) = (As(0, Modern, In(0, Remove(1))), As(0, Modern, In(0, Ban(1))));

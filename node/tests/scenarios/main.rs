@@ -11,9 +11,9 @@ mod support;
 /// The single-node variant exercises a subset of the same code.
 macro_rules! on_one_node_and_on_three {
     ($($test:ident),+ $(,)?) => {
-        mod full_one_node { $(#[tokio::test(start_paused = true)] #[ignore = "slow"]
+        mod full_one_node { $(#[tim_macros::scenario] #[ignore = "slow"]
             async fn $test() { super::$test(1).await; })+ }
-        mod three_nodes { $(#[tokio::test(start_paused = true)]
+        mod three_nodes { $(#[tim_macros::scenario]
             async fn $test() { super::$test(3).await; })+ }
     };
 }
@@ -22,7 +22,7 @@ macro_rules! on_one_node_and_on_three {
 /// presence store. `test(3)` passes a number of nodes, and makes only the second.
 macro_rules! on_redis {
     (@embedded $test:ident) => {
-        #[tokio::test(start_paused = true)]
+        #[tim_macros::scenario]
         async fn embedded() { super::$test().await; }
     };
     (@embedded $test:ident $nodes:literal) => {};

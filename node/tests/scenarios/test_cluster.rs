@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Tokio's own paused clock fails this: it jumps to the timeout while the other thread works.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn time_waits_for_a_working_thread() {
     assert!(virtual_time::enter());
     let (sender, result) = tokio::sync::oneshot::channel();
@@ -28,7 +28,7 @@ async fn time_waits_for_a_working_thread() {
     assert!(finished.is_ok());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let uptime = async || cluster.status(2).await["uptimeSeconds"].as_u64().unwrap();
@@ -49,7 +49,7 @@ async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn cut_and_crash_lose_no_message() {
     let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     await_control_group(&cluster).await;

@@ -1,6 +1,6 @@
 //! Clusters of real nodes on loopback, with SQLite in a temporary directory.
 //!
-//! In a test with `#[tokio::test(start_paused = true)]`, the nodes run in the test's process on [`virtual_time`]. In any other
+//! In a test with `#[tim_macros::scenario]`, the nodes run in the test's process on [`virtual_time`]. In any other
 //! test they are processes on real time, which a test needs if it starts a database server or another program.
 #![allow(
     dead_code,

@@ -3,14 +3,14 @@
 //! Tokio advances a paused clock whenever its runtime is idle, even while SQLite's thread works for it or a socket has data.
 //! That is turned off here. One thread advances all clocks together instead, a step at a time, when the kernel reports every
 //! other thread of the process as asleep. A thread that waits for a CPU or a disk is not asleep, so a busy machine stops the
-//! clock.
+//! clock. This needs Linux, and a process for each test.
 
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike as _;
+use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::process::Command;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -23,6 +23,8 @@ const STEP: Duration = Duration::from_millis(10);
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// Work that never pauses also advances the clock, by one step per this much CPU time. Timers would starve otherwise.
 const CPU_MICROS_PER_STEP: i64 = 50_000;
+/// Set in the process of one scenario.
+const ISOLATED: &str = "TIM_TEST_ISOLATED";
 const THREADS: &str = "/proc/self/task";
 
 struct Shared {
@@ -54,7 +56,28 @@ thread_local! {
     static PROGRESS: RefCell<Weak<Mutex<Duration>>> = RefCell::default();
 }
 
-/// Whether the current runtime's clock is paused, as by `#[tokio::test(start_paused = true)]`.
+/// Runs a `#[scenario]` with paused time, alone in a process. On a shared clock, one test's work would time out another's.
+pub fn isolate(module: &str, function: &str, test: fn() -> LocalBoxFuture<'static, ()>) {
+    // nextest starts a process for each test itself.
+    if std::env::var_os(ISOLATED).is_some() || std::env::var_os("NEXTEST").is_some() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        return runtime.enable_all().start_paused(true).build().unwrap().block_on(test());
+    }
+    let path = format!("{module}::{function}");
+    let (_binary, name) = path.split_once("::").unwrap();
+    let child = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", name, "--include-ignored", "--nocapture"])
+        .env(ISOLATED, "1")
+        .output()
+        .unwrap();
+    let [output, errors] = [&child.stdout, &child.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    eprint!("{errors}");
+    let has_passed = child.status.success() && output.contains("test result: ok. 1 passed");
+    // Indented, so that its summary does not count as another test binary's.
+    assert!(has_passed, "{}{}", child.status, output.replace('\n', "\n  "));
+}
+
+/// Whether the current runtime's clock is paused, as in a `#[scenario]`.
 fn is_paused() -> bool {
     let before = tokio::time::Instant::now();
     std::thread::sleep(Duration::from_micros(1));
@@ -168,13 +191,21 @@ fn drive() {
 }
 
 /// Returns the CPU time in microseconds and the voluntary context switches of all threads but this one.
+#[cfg(target_os = "linux")]
 fn usage_of_others() -> (i64, i64) {
+    use nix::sys::resource::{UsageWho, getrusage};
+    use nix::sys::time::TimeValLike as _;
     let [all, own] = [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_THREAD].map(|who| {
         let usage = getrusage(who).unwrap();
         let cpu = usage.user_time() + usage.system_time();
         (cpu.num_microseconds(), usage.voluntary_context_switches())
     });
     (all.0 - own.0, all.1 - own.1)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn usage_of_others() -> (i64, i64) {
+    panic!("virtual time needs Linux")
 }
 
 /// The open `stat` files of this process's threads.

@@ -1,4 +1,4 @@
-//! Attributes that keep the node's async code quick to compile.
+//! Attributes that keep the node's async code quick to compile, and one for its tests.
 //!
 //! `async_trait` and similar macros give each borrow its own lifetime and relate them in a `where` clause. With such a
 //! clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and repeats them in every function.
@@ -42,6 +42,22 @@ pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
     quote! {
         impl #generics #self_type #where_clause { #(#bodies)* }
         #implementation
+    }
+    .into()
+}
+
+/// Declares a test of the node on virtual time. It calls `isolate` in `node/tests/support/virtual_time.rs`.
+#[proc_macro_attribute]
+pub fn scenario(_: TokenStream, function: TokenStream) -> TokenStream {
+    let ImplItemFn { attrs, sig, block, .. } = parse_macro_input!(function as ImplItemFn);
+    let name = &sig.ident;
+    quote! {
+        #[test]
+        #(#attrs)*
+        fn #name() {
+            #sig #block
+            crate::support::virtual_time::isolate(module_path!(), stringify!(#name), || Box::pin(#name()));
+        }
     }
     .into()
 }

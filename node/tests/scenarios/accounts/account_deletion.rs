@@ -216,7 +216,7 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     is_refused(it.cluster.port(victim)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deletion_survives_a_node_crash_on_sqlite() {
     deletion_survives_a_node_crash(None).await;
 }
@@ -233,7 +233,7 @@ async fn full_deletion_survives_a_node_crash_on_mariadb() {
     deletion_survives_a_node_crash(Some(Kind::MariaDb)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deletion_completes_during_a_split() {
     let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let it = Administered::start(1, &format!("{MORE}\n{layout}")).await;

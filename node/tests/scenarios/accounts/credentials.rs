@@ -60,7 +60,7 @@ async fn remove_phone(cluster: &TestCluster) {
     laptop.call(removal).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     let config = format!("{SESSIONS}[accounts]\ndevice_credential_seconds = 60");
     let it = Administered::start_steady(2, &config).await;
@@ -159,7 +159,7 @@ async fn only_named_password_sessions_get_one(cluster: &TestCluster) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn credentials_follow_the_configuration_and_wrong_ones_are_rate_limited() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.run_all().await;
@@ -192,7 +192,7 @@ async fn credentials_follow_the_configuration_and_wrong_ones_are_rate_limited() 
     assert_eq!(refusal(&cluster, "wrong").await, Some(5104));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn credential_works_in_every_data_center_and_concurrent_revocations_win() {
     let mut sites = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {

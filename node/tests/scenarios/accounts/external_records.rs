@@ -49,7 +49,7 @@ async fn node(operators: &Operators, statements: &str) -> TestCluster {
     cluster
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn imported_hashes_of_every_variant_log_in() {
     let it = Administered::start(1, MANY_SESSIONS).await;
     for (number, hash) in HASHES.iter().enumerate() {
@@ -65,7 +65,7 @@ async fn imported_hashes_of_every_variant_log_in() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn an_unusable_row_fails_only_its_own_login() {
     let operators = Operators::new(None);
     let mut usable = HASHES.map(str::to_owned).to_vec();

@@ -33,7 +33,7 @@ async fn node(config: impl FnOnce(&TestCluster) -> String) -> TestCluster {
     cluster
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn only_the_bound_name_and_domain_find_an_account_within_the_rate_limit() {
     let cluster = node(|_| "[limits]\naccount_lookups_per_minute = 5".to_owned()).await;
     let owner = cluster.register(0, OWNER).await;
@@ -53,7 +53,7 @@ async fn only_the_bound_name_and_domain_find_an_account_within_the_rate_limit() 
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn external_users_are_found_if_their_source_and_the_configuration_allow_it() {
     let operators = Operators::new(None);
     operators

@@ -84,7 +84,7 @@ async fn change_password(cluster: &TestCluster, name: &str, old: &str, new: &str
     client.change_password(old, new).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     let mut cluster = TestCluster::start_with(1, &["d0"], MANY_SESSIONS).await;
     let (carol, token) = (password("carol", "mine"), signed(&claims("carol")));
@@ -114,7 +114,7 @@ async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     assert_eq!(log_in(&cluster, &carol).await, id);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_token_login_locks_every_password_but_an_administrators() {
     let cluster = TestCluster::prepare(2, &["d0"]);
     let more = format!(
@@ -162,7 +162,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
     assert!(log_in(cluster, &password("registered", "changed")).await.is_ok());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn the_callback_sees_only_verified_tokens() {
     let receiver = Receiver::start().await;
     receiver.says(b"\x01");
@@ -189,7 +189,7 @@ async fn the_callback_sees_only_verified_tokens() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let limits = "[limits]\nlogin_frame_bytes_max = 16384\n";
@@ -295,7 +295,7 @@ async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Ve
         .collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn colliding_name_reaches_no_account_however_it_was_bound() {
     let cluster = TestCluster::prepare(1, &["d0"]);
     let more = format!(
@@ -355,7 +355,7 @@ async fn colliding_name_reaches_no_account_however_it_was_bound() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn binding_holds_in_every_data_center() {
     let mut sites = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {
@@ -394,7 +394,7 @@ fn signed_by(algorithm: &str, key_id: &str, sign: impl Fn(&[u8]) -> Vec<u8>) -> 
     with_token(format!("{message}.{signature}"))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn key_sets_are_read_as_providers_publish_them() {
     let rsa = RsaKeyPair::generate(KeySize::Rsa2048).unwrap();
     let edwards = Ed25519KeyPair::generate().unwrap();

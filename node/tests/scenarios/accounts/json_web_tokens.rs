@@ -98,7 +98,7 @@ async fn login(cluster: &TestCluster, node: usize, token: &str, name: Option<&st
     Raw::attempt(cluster.port(node), &auth).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn only_valid_issuer_tokens_log_in() {
     let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
     issuer.publishes(&signer);
@@ -165,7 +165,7 @@ async fn only_the_own_token_confirms_a_deletion(mut client: Raw, signer: &Signer
     client.ack(Command::Logout).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn late_and_rotated_keys_are_fetched() {
     let issuer = Issuer::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);

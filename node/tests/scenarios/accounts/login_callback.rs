@@ -13,7 +13,7 @@ async fn login(cluster: &TestCluster, password: &str) -> (Raw, TimAck) {
     Raw::attempt(cluster.port(0), &auth("alice", password)).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn login_needs_both_callback_approval_and_the_password() {
     let receiver = Receiver::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -55,7 +55,7 @@ async fn login_needs_both_callback_approval_and_the_password() {
     assert!(!cluster.status(0).await.to_string().contains("TIM-N124"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn token_does_not_bypass_the_callback() {
     let receiver = Receiver::start().await;
     let extra = format!(

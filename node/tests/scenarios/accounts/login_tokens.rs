@@ -20,7 +20,7 @@ fn by_number(given: &Value) -> TimAuth {
     by_token(Token::Number(given["t"].as_i64().unwrap()))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn imported_users_get_tokens_and_change_passwords() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.port(0);
@@ -52,7 +52,7 @@ async fn imported_users_get_tokens_and_change_passwords() {
     assert!(token_for(&it, "carol", "new one").await["ok"].as_bool().unwrap());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_backend_without_a_password_names_the_account_or_its_login() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.port(0);
@@ -69,7 +69,7 @@ async fn a_backend_without_a_password_names_the_account_or_its_login() {
     assert_eq!(refused["error"]["code"], 4106, "{refused}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn password_is_checked_in_any_key_case_and_in_a_query() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     it.register("alice").await;
@@ -86,7 +86,7 @@ async fn password_is_checked_in_any_key_case_and_in_a_query() {
     assert!(!it.cluster.log(0).contains("mistyped"), "queries are in no log");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn users_of_a_database_get_tokens_by_their_names() {
     let operators = Operators::new(None);
     for statement in [
@@ -124,7 +124,7 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     assert_eq!(ack.n.as_deref(), Some("person-8"), "{ack:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn token_session_has_the_domain_and_extend_of_the_token_request() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let alice = it.register("alice").await;
@@ -148,7 +148,7 @@ async fn token_session_has_the_domain_and_extend_of_the_token_request() {
     assert_eq!(it.post("/timOnline", JSON, "").await.1, json!([device]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn login_with_a_wrong_name_does_not_consume_the_token() {
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\ntoken_lifetime_seconds = 600\n").await;
     let port = cluster.port(0);
@@ -166,7 +166,7 @@ async fn login_with_a_wrong_name_does_not_consume_the_token() {
     assert_eq!(ack.n, Some(alice), "{:?}", ack.error);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn used_token_does_not_block_a_password_login() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.port(0);

@@ -19,7 +19,7 @@ async fn rename(client: &mut Raw, name: &str) {
     client.accepted(Command::Nodes, &profile_change(profile)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn change_reaches_the_account_its_friends_and_its_rooms_once_in_every_data_center() {
     let sites = Deployment::start(&[1, 1]).await;
     let (alice_id, _) = sites[EAST].friends("alice", "friend").await;

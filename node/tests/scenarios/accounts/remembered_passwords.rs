@@ -109,7 +109,7 @@ async fn known_by_owners(cluster: &TestCluster, node: usize, name: &str) -> (boo
     (known, took)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn reconnect_after_a_node_crash_costs_no_hash() {
     let mut cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (mut accounts, mut sessions) = (Vec::new(), Vec::new());
@@ -145,7 +145,7 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
     assert!(late < asked / 2, "{late} of {asked} responses came too late");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn new_owners_get_the_tags_of_open_sessions() {
     let mut cluster = TestCluster::start(3, &["d0"]).await;
     let mut sessions = Vec::new();
@@ -160,7 +160,7 @@ async fn new_owners_get_the_tags_of_open_sessions() {
     kept_by_owners(&cluster, &[2], ACCOUNTS as u64).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tag_of_an_open_session_does_not_expire() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();
@@ -185,7 +185,7 @@ async fn tag_of_an_open_session_does_not_expire() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn old_or_wrong_password_is_refused_on_every_node() {
     let it = Administered::start_steady(3, "").await;
     let cluster = &it.cluster;
@@ -218,7 +218,7 @@ async fn old_or_wrong_password_is_refused_on_every_node() {
     assert_eq!(checked(cluster, 2, "hash").await, 4, "the new password is hashed");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rate_limited_address_causes_no_query_to_owners() {
     let cluster =
         TestCluster::start_with(3, &["d0"], "[limits]\nfailed_logins_per_address_per_minute = 1\n").await;
@@ -248,7 +248,7 @@ async fn rate_limited_address_causes_no_query_to_owners() {
     assert!(in_time.is_ok(), "guessing is not limited");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn an_older_node_costs_a_hash_and_nothing_else() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.run(0).await;

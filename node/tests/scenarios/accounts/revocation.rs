@@ -28,7 +28,7 @@ async fn assert_logged_out(sessions: Vec<Raw>) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.server_api = "enabled = true\nidle_timeout_millis = 60000".to_owned();
@@ -73,7 +73,7 @@ async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
     let cluster = TestCluster::start(1, &["d0"]).await;

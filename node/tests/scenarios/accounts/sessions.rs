@@ -207,7 +207,7 @@ async fn concurrent_logins_end_within_the_limit(nodes: usize) {
     assert_eq!(stayed, 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn session_without_pings_is_closed_despite_other_frames() {
     let cluster = cluster(1, "ping_timeout_seconds = 10").await;
     cluster.register(0, "alice").await;
@@ -264,7 +264,7 @@ async fn session_on_a_crashed_node_causes_no_eviction() {
     assert_eq!(refusal(&ack).0, 4111, "there are two again");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn ids_derive_from_the_seed_or_equal_the_names() {
     let with = async |accounts: &str| {
         let extra = format!("[accounts]\n{accounts}\n");
@@ -351,7 +351,7 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
     assert_eq!(unknown.unwrap_err().code(), tonic::Code::NotFound);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_that_missed_a_block_ends_the_session_later() {
     let cluster = cluster(3, "").await;
     let bob = cluster.register(0, "bob").await;
@@ -382,7 +382,7 @@ async fn node_that_missed_a_block_ends_the_session_later() {
     client.logged_out().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_that_missed_an_unblock_accepts_the_login() {
     let cluster = cluster(1, "").await;
     let bob = cluster.register(0, "bob").await;

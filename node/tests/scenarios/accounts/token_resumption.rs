@@ -43,7 +43,7 @@ async fn lose_connection(it: &Administered, account: &str, client: Raw) {
     tokio::time::timeout(PATIENCE, noticed).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     let mut it = Administered::start(3, "[sessions]\ntoken_lifetime_seconds = 600").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -88,7 +88,7 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn administrators_revoke_used_and_unused_tokens() {
     let it = start(1, "").await;
     let cluster = &it.cluster;
@@ -123,7 +123,7 @@ async fn administrators_revoke_used_and_unused_tokens() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn evicted_session_does_not_resume() {
     let it = start(1, "login_interval_seconds = 0").await;
     it.register("alice").await;
@@ -134,7 +134,7 @@ async fn evicted_session_does_not_resume() {
     assert_eq!(it.cluster.try_login(0, &auth).await.err(), Some(4115));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn each_time_limit_ends_resumption() {
     let refuses = async |limit: &str, wait_ms: u64| {
         let it = start(1, limit).await;
@@ -151,7 +151,7 @@ async fn each_time_limit_ends_resumption() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn guessing_stops_resumption_but_no_other_login() {
     let it = start(1, "[limits]\nfailed_logins_per_address_per_minute = 1").await;
     let alice = it.register("alice").await;
@@ -165,7 +165,7 @@ async fn guessing_stops_resumption_but_no_other_login() {
     it.cluster.try_login(0, &fresh).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
     let it = start(1, "").await;
     let alice = it.register("alice").await;
@@ -180,7 +180,7 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
 }
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
@@ -194,7 +194,7 @@ async fn full_renewed_session_resumes_after_a_network_change() {
     assert_eq!(old.closed().await, Some(1001));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
     let it = start(

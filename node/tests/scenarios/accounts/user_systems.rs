@@ -51,7 +51,7 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str) {
     client.send_struct(Command::Business, &request).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn anyone_logs_in_and_writes_to_anyone() {
     let cluster = TestCluster::start_with(
         3,
@@ -264,7 +264,7 @@ async fn external_user_database(kind: Option<Kind>) {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn external_user_database_on_sqlite() {
     external_user_database(None).await;
 }
@@ -313,7 +313,7 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleted_name_can_log_in_again_if_anyone_may() {
     let more = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.deletion]\nsettle_seconds = 8";
     let it = Administered::start(1, more).await;
@@ -337,7 +337,7 @@ async fn node_with_users_of(operators: &Operators) -> Administered {
     Administered::start_on(cluster, &more).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleted_external_user_can_log_in_again() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
@@ -373,7 +373,7 @@ async fn has_a_profile_before_its_first_login(it: &Administered, account: &str) 
     assert_eq!(told["nickname"], "Annie", "the login leaves it as it is");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn external_user_has_a_profile_before_its_first_login() {
     let operators = Operators::new(None);
     let it = node_with_exists_statement(&operators).await;
@@ -389,7 +389,7 @@ async fn external_user_has_a_profile_before_its_first_login() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn external_user_can_be_blocked_before_its_first_login() {
     let operators = Operators::new(None);
     let it = node_with_exists_statement(&operators).await;
@@ -409,7 +409,7 @@ async fn external_user_can_be_blocked_before_its_first_login() {
     assert_eq!((code, told["code"].as_str()), (404, Some("TIM-A105")));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn history_is_empty_after_both_accounts_are_deleted() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
@@ -441,7 +441,7 @@ async fn stored_hash(cluster: &TestCluster, account: &AccountId) -> String {
     found.unwrap().password_hash
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn upstream_hashes_are_imported_and_replaced_at_login() {
     let it = Administered::start(1, "[sessions]\nper_account_max = 10\nper_device_class_max = 10").await;
     let (id, hash) = reference::account("bob", "old one");
@@ -494,7 +494,7 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
     assert_eq!(profile["nickname"], "Bobby");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn non_friends_can_write_if_configured() {
     let cluster = TestCluster::start_with(2, &["d0", "d1"], "[accounts]\nstrangers_may_write = true\n").await;
     let anna_id = cluster.register(0, "anna").await;

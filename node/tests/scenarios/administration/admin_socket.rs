@@ -138,7 +138,7 @@ impl Console {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn socket_is_off_by_default_and_allows_only_pings_before_login() {
     let off = Administered::start(1, "").await;
     let url = format!("ws://127.0.0.1:{}/tim", off.cluster.nodes[0].admin_port);
@@ -220,7 +220,7 @@ async fn presence_events_reach_consoles_on_all_nodes() {
     assert_eq!(first.news().await, (accounts["alice"].clone(), OFFLINE));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn console_users_push_into_virtual_rooms() {
     let it = Administered::start(3, "tim_2_1_websocket = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -330,7 +330,7 @@ async fn slow_console_is_closed_and_others_miss_no_event() {
         .expect("the end in time");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn open_connections_end_when_their_credential_is_removed() {
     let server_api = "enabled = true\nidle_timeout_millis = 60000";
     let it =

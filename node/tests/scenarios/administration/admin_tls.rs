@@ -104,7 +104,7 @@ async fn admin_port_serves_tls_and_the_drain_command_reaches_it() {
     assert_eq!(status.code, 503, "it has left: {status:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn the_server_api_speaks_tls_with_the_thrift_crate() {
     let it = Administered::start_with_server_api(1, "", "enabled = true\ntls = true").await;
     let port = it.cluster.nodes[0].server_api_port;

@@ -62,7 +62,7 @@ impl People {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn roster_changes_notify_as_client_requests_do() {
     let mut people = People::online("").await;
     let [alice, bob, _] = people.ids.clone();
@@ -123,7 +123,7 @@ async fn roster_changes_notify_as_client_requests_do() {
     assert_eq!(people.sees(&blocked, "accounts").await, json!([]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rooms_are_created_joined_transferred_and_deleted() {
     let mut people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
@@ -199,7 +199,7 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
     assert_eq!((code, &problem["code"]), (404, &json!("TIM-A120")));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn calls_have_the_permissions_of_the_account() {
     let people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
@@ -240,7 +240,7 @@ async fn calls_have_the_permissions_of_the_account() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tim_2_0_api_manages_rooms_and_rosters() {
     let mut people = People::online("tim_2_0_api = true").await;
     let [alice, bob, carol] = people.ids.clone();

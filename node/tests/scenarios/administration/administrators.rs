@@ -27,7 +27,7 @@ fn told(problem: &Value) -> (&str, &str) {
     (text("code"), text("detail"))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn api_without_configured_tokens_refuses_calls_with_a_remedy() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].admin_port;
@@ -54,7 +54,7 @@ async fn api_without_configured_tokens_refuses_calls_with_a_remedy() {
     assert_eq!((code, described["openapi"].as_str()), (200, Some("3.1.0")));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn first_token_works_on_both_http_apis() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
@@ -91,7 +91,7 @@ async fn first_token_works_on_both_http_apis() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn chosen_token_is_rate_limited_after_failed_guesses() {
     let cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
@@ -117,7 +117,7 @@ async fn chosen_token_is_rate_limited_after_failed_guesses() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
     let it = Administered::start(
         1,
@@ -189,7 +189,7 @@ async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
 }
 
 /// The log identifies accounts and rooms by a hash.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn audit_log_names_subjects_and_refused_callers() {
     let it = Administered::start(1, "").await;
     let [alice, bob] = [it.register("alice").await, it.register("bob").await];
@@ -228,7 +228,7 @@ async fn audit_log_names_subjects_and_refused_callers() {
 }
 
 /// A client that does not respond to WebSocket pings stands for a dead connection.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn detect_call_closes_dead_connections() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let ids = [it.register("alice").await, it.register("bob").await];
@@ -255,7 +255,7 @@ async fn detect_call_closes_dead_connections() {
     assert!(!reads.is_finished());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn detect_call_pings_clients_despite_invalid_entries() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -293,7 +293,7 @@ async fn is_audited(it: &Administered, alice: &str) {
     assert!(counted, "{metrics}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn accounts_are_created_changed_and_logged_in_by_token() {
     let it = Administered::start(3, "").await;
     let alice = it.register("alice").await;
@@ -451,7 +451,7 @@ async fn online_accounts_are_paged_across_nodes() {
     assert_eq!(full["next"], Value::Null, "one page holds all accounts");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn virtual_rooms_are_created_and_removed_for_their_owner() {
     let it = Administered::start(3, "").await;
     // While their views differ, nodes disagree on a room's relay.
@@ -490,7 +490,7 @@ async fn virtual_rooms_are_created_and_removed_for_their_owner() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn token_removed_from_the_file_is_refused() {
     let it = Administered::start(1, "").await;
     let file = it.cluster.directory.path().join("administrators.toml");
@@ -512,7 +512,7 @@ async fn token_removed_from_the_file_is_refused() {
     assert_eq!((code, told(&problem).0), (403, "TIM-A101"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn token_can_be_inline_in_the_configuration() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let (token, lines) = make_token("ops", "read");
@@ -606,7 +606,7 @@ async fn missing_fields_are_refused(it: &Administered) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tim_2_0_api_manages_accounts_tokens_and_blocks() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].admin_port;
@@ -652,7 +652,7 @@ async fn tim_2_0_api_manages_accounts_tokens_and_blocks() {
     missing_fields_are_refused(&it).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn stalled_body_holds_a_request_slot_until_the_timeout() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let it = Administered::start(1, "request_timeout_millis = 5000\nrequests_max = 1").await;
@@ -680,7 +680,7 @@ async fn stalled_body_holds_a_request_slot_until_the_timeout() {
     assert_eq!(code, 200);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tim_2_0_token_requests_beyond_the_limit_all_succeed() {
     const USERS: usize = 30;
     let it = Administered::start(1, "requests_max = 2\ntim_2_0_api = true").await;

@@ -23,7 +23,7 @@ async fn send(it: &Administered, node: usize, (token, from): (&str, &str), body:
     it.call(node, token, ("POST", &path), body).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn first_request_with_an_id_wins() {
     let it = Administered::start_on(TestCluster::prepare(2, &["d0"]).with_attachments(""), "").await;
     let (bot, bob) = it.cluster.friends("bot", "bob").await;
@@ -91,7 +91,7 @@ async fn first_request_with_an_id_wins() {
     assert_eq!((status, &unreadable["message"]["text"]), (200, &Value::Null));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_request_names_its_field() {
     let it = Administered::start(1, "").await;
     let bob = it.register("bob").await;
@@ -118,7 +118,7 @@ async fn invalid_request_names_its_field() {
 }
 
 /// Covers every operation in the OpenAPI document, so a new route cannot admit bots unnoticed.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn credential_opens_only_the_listed_routes_of_its_account() {
     let it = Administered::start(
         1,
@@ -167,7 +167,7 @@ async fn credential_opens_only_the_listed_routes_of_its_account() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn bot_is_an_ordinary_user_until_its_credential_ends() {
     let it = Administered::start(2, "").await;
     let (bot, stranger) = (it.register("bot").await, it.register("stranger").await);
@@ -194,7 +194,7 @@ async fn bot_is_an_ordinary_user_until_its_credential_ends() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn bot_shares_its_accounts_rate_limit() {
     let limits = "[limits]\nsession_requests_per_second = 2\naccount_requests_per_second = 3";
     let it = Administered::start(1, limits).await;
@@ -223,7 +223,7 @@ async fn bot_shares_its_accounts_rate_limit() {
     assert!(error.info.unwrap().contains("account_requests"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn slow_bots_leave_room_for_administrators() {
     let it = Administered::start(1, "requests_max = 2").await;
     let bot = it.register("bot").await;

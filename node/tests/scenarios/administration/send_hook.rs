@@ -150,7 +150,7 @@ impl Stage {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn verdicts_apply_to_messages_edits_and_reactions() {
     let mut stage = Stage::start("").await;
     let mut reply = direct(&stage.ids.1, operation::NORMAL, None, "replace ***");
@@ -188,7 +188,7 @@ async fn verdicts_apply_to_messages_edits_and_reactions() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
     let mut stage = Stage::start("").await;
     let request = |rtype, node: &str| TimReq {
@@ -240,7 +240,7 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
     assert_eq!(stage.seen(6), json!([alice, bob, null, null, "1", true]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn overlapping_calls_keep_the_order_and_outlast_the_connection() {
     let mut stage = Stage::start("batch_max = 1\nrequests_max = 4").await;
     stage.send(operation::NORMAL, None, "first").await;
@@ -265,7 +265,7 @@ async fn overlapping_calls_keep_the_order_and_outlast_the_connection() {
     assert_eq!(stage.bob.text().await, "wait 500");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn retry_of_a_stored_message_is_echoed_whatever_the_hook_does() {
     let mut stage = Stage::start("").await;
     stage
@@ -294,7 +294,7 @@ async fn retry_of_a_stored_message_is_echoed_whatever_the_hook_does() {
     assert_eq!(stage.delivered("next").await, mid.map(|mid| mid + 1));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn failures_have_the_configured_result() {
     let failures = ["wait 6000", "fail", "invalid", "huge"];
     let mut stage = Stage::start("").await;

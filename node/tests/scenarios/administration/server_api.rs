@@ -51,7 +51,7 @@ fn register(client: &mut ThriftClient, name: &str) -> String {
     named(&client.done("Register", only(bean)))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unauthenticated_connection_can_only_ping() {
     let served = Served::start(1, "").await;
     let mut client = ThriftClient::connect(served.ports[0]);
@@ -80,7 +80,7 @@ async fn unauthenticated_connection_can_only_ping() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn failed_authentications_are_rate_limited_by_address() {
     let served = Served::start(1, "failed_authentications_per_address_per_minute = 2").await;
     let mut client = ThriftClient::connect(served.ports[0]);
@@ -94,7 +94,7 @@ async fn failed_authentications_are_rate_limited_by_address() {
     assert_eq!(codes, [4105, 4105, 5104]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn idle_and_excess_connections_are_closed() {
     use tokio::io::AsyncReadExt as _;
     let served = Served::start_with(1, "", "idle_timeout_millis = 5000\nconnections_max = 1").await;
@@ -113,7 +113,7 @@ async fn idle_and_excess_connections_are_closed() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn accounts_are_created_changed_and_logged_in_by_token() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -167,7 +167,7 @@ async fn accounts_are_created_changed_and_logged_in_by_token() {
     assert!(audited.contains("administrator=\"console\""), "{audited}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn online_list_and_blocks_cover_all_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -219,7 +219,7 @@ async fn online_list_and_blocks_cover_all_nodes() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unknown_account_does_not_stop_a_bulk_block() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -238,7 +238,7 @@ async fn unknown_account_does_not_stop_a_bulk_block() {
     assert_eq!(blocked, [&Value::from(&mallory)]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messages_and_presence_reach_accounts_on_other_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -313,7 +313,7 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
 }
 
 /// tim 2.1 backends name the sender's account, not a connection.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messages_are_sent_on_behalf_of_offline_accounts() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -358,7 +358,7 @@ async fn messages_are_sent_on_behalf_of_offline_accounts() {
     assert_eq!(client.refused("ProxyMessage", of_nobody), 4104);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn offline_messages_are_read_and_confirmed() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -413,7 +413,7 @@ async fn offline_messages_are_read_and_confirmed() {
     assert_eq!(phone.offline().await, []);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn roster_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -445,7 +445,7 @@ async fn roster_methods_work() {
     assert!(refused.starts_with("4106"), "{refused}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -515,7 +515,7 @@ async fn room_methods_work() {
     assert_eq!(client.refused("AddRoom", own(&bob)), 4108);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn virtual_room_methods_work() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -567,7 +567,7 @@ async fn virtual_room_methods_work() {
     assert_ne!(named(&made), room);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn malformed_call_closes_only_its_connection() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let served = Served::start(1, "").await;

@@ -41,7 +41,7 @@ fn is_from_the_system(message: &TimMessage, to: &str, text: &str) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn system_messages_reach_online_and_offline_accounts() {
     let it = Administered::start(3, "").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -94,7 +94,7 @@ async fn system_messages_reach_online_and_offline_accounts() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn system_messages_survive_a_node_crash() {
     let mut it = Administered::start(3, "").await;
     let bob = it.register("bob").await;
@@ -108,7 +108,7 @@ async fn system_messages_survive_a_node_crash() {
     assert_eq!(texts, ["0", "1", "2", "3", "4"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_messages_and_connection_ids_are_refused() {
     let it = Administered::start(1, "").await;
     let alice = it.register("alice").await;
@@ -163,7 +163,7 @@ fn json_frame(to: &str, text: &str) -> Vec<u8> {
     frame
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tim_2_0_api_sends_as_the_system_and_as_a_connection() {
     let it = Administered::start(3, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -230,7 +230,7 @@ async fn tim_2_0_api_sends_as_the_system_and_as_a_connection() {
     assert!(his.silent(Command::Message, SOON).await);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn tim_message_without_a_connection_id_is_a_system_message() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let bob = it.register("bob").await;

@@ -34,7 +34,7 @@ async fn endpoint(fixed: Arc<AtomicBool>) -> (u16, mpsc::UnboundedReceiver<Value
     (port, messages)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn oversized_event_loses_its_content_and_rejected_event_is_deferred() {
     let fixed = Arc::new(AtomicBool::new(false));
     let (port, mut messages) = endpoint(Arc::clone(&fixed)).await;

@@ -134,7 +134,7 @@ async fn offline_event_is_sent_with_offline_notices_disabled() {
     assert!(bob.silent(Command::Presence, TOGETHER).await);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_joins_and_messages_are_reported() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "include_content = true");
@@ -157,7 +157,7 @@ async fn room_joins_and_messages_are_reported() {
     assert!(of_type(&receiver, "room.changed").iter().any(created));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn account_deletion_reports_its_room_changes() {
     let receiver = Receiver::start().await;
     let cluster = prepare(1, &receiver, "events = [\"room.changed\"]");
@@ -264,7 +264,7 @@ async fn await_reported_failure(cluster: &TestCluster) {
     told.expect("no node reports the failed delivery");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn queued_events_survive_node_crashes() {
     let receiver = Receiver::start().await;
     receiver.answers(503);
@@ -305,7 +305,7 @@ async fn queued_events_survive_node_crashes() {
     drop((alice, bob));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn outbox_drops_its_oldest_events_at_the_limit() {
     const WAITING_MAX: i64 = 1_000;
     const SENT: i64 = WAITING_MAX + 60;

@@ -34,7 +34,7 @@ async fn log_in(cluster: &TestCluster, name: &str, headers: [&str; 2]) -> Raw {
     client
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -75,7 +75,7 @@ async fn query(client: &mut Raw, id: &str) -> TimNodes {
     client.query(&nodes_query(0, &[id])).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn profile_requests_without_a_type_are_inferred_from_their_content() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let account = cluster.register(0, "alice").await;

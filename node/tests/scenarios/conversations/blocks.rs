@@ -23,7 +23,7 @@ async fn assert_blocked(client: &mut Raw) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
     let mut people = People::online(2, &["alice", "bob", "carol"]).await;
     block(&mut people, "bob", "alice").await;
@@ -73,7 +73,7 @@ async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
         .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() {
     let cluster = TestCluster::start_with(1, &["d0"], "[accounts]\nallow_non_friend_messages = true\n").await;
     let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;
@@ -120,7 +120,7 @@ async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() 
     assert_eq!(people.at("bob").presence().await.status.unwrap(), "of carol");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn backend_acting_for_a_blocked_account_is_blocked_too() {
     let it = Administered::start_with_server_api(1, "", "enabled = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);

@@ -98,7 +98,7 @@ async fn nothing_waits(cluster: &TestCluster) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn damaged_message_is_skipped() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob_id) = cluster.friends("alice", "bob").await;

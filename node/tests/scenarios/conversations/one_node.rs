@@ -7,7 +7,7 @@ use tim_wire::frame::client_frame;
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, TimReq, WireStruct};
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn backlog_is_pushed_if_the_client_does_not_request_it() {
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\noffline_grace_millis = 300\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -19,7 +19,7 @@ async fn backlog_is_pushed_if_the_client_does_not_request_it() {
     assert_eq!(pushed.data_string.as_deref(), Some("are you there?"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn redelivery_follows_the_configured_timeout_until_confirmed() {
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nconfirm_timeout_millis = 300\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -43,7 +43,7 @@ async fn redelivery_follows_the_configured_timeout_until_confirmed() {
     assert!(receiver.offline().await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn revoked_message_is_not_redelivered() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -63,7 +63,7 @@ async fn revoked_message_is_not_redelivered() {
     assert!(receiver.silent(Command::Message, Duration::from_secs(12)).await);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn client_retry_is_deduplicated() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -82,7 +82,7 @@ async fn client_retry_is_deduplicated() {
     assert_eq!(receiver.text().await, "next");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[allow(clippy::too_many_lines, reason = "a table of cases")]
 async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
     let cluster = TestCluster::start(1, &["d0"]).await;
@@ -157,7 +157,7 @@ async fn invalid_frames_get_specific_errors_and_keep_the_connection() {
     client.ping().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn refusals_name_their_message_and_an_oversized_one_blocks_no_other() {
     let cluster = TestCluster::start_with(1, &["d0"], "[limits]\nframe_bytes_max = 16777216\n").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -196,7 +196,7 @@ async fn refusals_name_their_message_and_an_oversized_one_blocks_no_other() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn ports_serve_their_index_and_status_pages() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let node = &cluster.nodes[0];

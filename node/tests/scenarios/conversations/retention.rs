@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tim_wire::Command;
 use tim_wire::structs::{message_kind, operation};
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn entries_beyond_the_limit_are_deleted_and_chat_continues() {
     let cluster = TestCluster::start_with(
         3,
@@ -133,7 +133,7 @@ async fn each_kind_has_its_own_retention(engine: Option<Kind>) {
     futures::future::join_all(kinds).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn each_kind_has_its_own_retention_on_sqlite() {
     each_kind_has_its_own_retention(None).await;
 }

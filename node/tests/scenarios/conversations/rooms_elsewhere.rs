@@ -202,7 +202,7 @@ async fn concurrent_first_uses_add_each_member_once(count: usize) {
     assert_eq!(members(&mut clients[0], "crowd").await, expected);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn cached_rooms_work_while_the_database_is_down() {
     let tables = Tables::with(&[("tea", &["anna", "otto"]), ("sun", &["anna"])]).await;
     let cluster = tables.cluster(1, "remembered_millis = 600000").await;
@@ -234,7 +234,7 @@ async fn cached_rooms_work_while_the_database_is_down() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn member_list_beyond_rows_max_is_refused() {
     let tables = Tables::with(&[("tea", &["anna", "otto", "zoe"]), ("sun", &["anna"])]).await;
     let more = format!("{NOT_REMEMBERED}\nrows_max = 3");
@@ -269,7 +269,7 @@ async fn member_list_beyond_rows_max_is_refused() {
     assert!(!told.contains("rows_max"), "{told}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_beyond_the_member_limit_is_reported() {
     let tables = Tables::with(&[("tea", &EVERYBODY)]).await;
     let more = format!("{NOT_REMEMBERED}\n[limits]\nroom_members_max = 3");
@@ -283,7 +283,7 @@ async fn room_beyond_the_member_limit_is_reported() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_statement_stops_the_start() {
     let tables = Tables::with(&[]).await;
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
@@ -309,7 +309,7 @@ async fn invalid_statement_stops_the_start() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn admin_api_reads_external_rooms_and_refuses_changes() {
     let tables = Tables::with(&[("tea", &["anna", "otto"])]).await;
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);

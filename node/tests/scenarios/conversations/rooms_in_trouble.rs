@@ -13,7 +13,7 @@ use tim_wire::structs::business;
 /// The interval between one member's messages.
 const PAUSE: Duration = Duration::from_millis(5);
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_messages_survive_node_crashes_once_and_in_order() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
@@ -39,7 +39,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
     futures::future::join_all(rooms.iter().map(|room| room.more(count))).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rooms_work_during_a_split() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();

@@ -52,7 +52,7 @@ async fn read_all(cluster: &TestCluster, class: i8) -> Vec<String> {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn normal_close_confirms_the_echo() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -113,12 +113,12 @@ async fn a_laptop_misses_nothing(nodes: usize) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_laptop_misses_nothing_on_one_node() {
     a_laptop_misses_nothing(1).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_laptop_misses_nothing_on_three_nodes() {
     a_laptop_misses_nothing(3).await;
 }
@@ -212,7 +212,7 @@ async fn reads_up_to(socket: &mut Socket, command: Command) {
     while socket.frame().await.1.first() != Some(&command.number()) {}
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unread_copy_from_another_device_is_redelivered() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
@@ -233,7 +233,7 @@ async fn unread_copy_from_another_device_is_redelivered() {
     assert_eq!(visit(&cluster, TELEPHONE).await, ["a picture"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn read_copy_from_another_device_is_not_redelivered() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;

@@ -31,7 +31,7 @@ async fn is_durable(cluster: &TestCluster, class: i8) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn classes_of_a_set_share_one_cursor() {
     let cluster = cluster("shared_cursors = [[1, 2]]").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -73,7 +73,7 @@ async fn classes_of_a_set_share_one_cursor() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn per_account_cursor_covers_all_devices() {
     let cluster = cluster("cursors = \"per_account\"").await;
     let (_, bob) = cluster.friends("alice", "bob").await;

@@ -71,7 +71,7 @@ async fn all_forms(cluster: &TestCluster, owner: &str, pusher: usize, subscriber
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_requests_name_their_field() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     cluster.register(0, "owner").await;
@@ -139,7 +139,7 @@ async fn invalid_requests_name_their_field() {
     client.ping().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn idle_rooms_and_closed_subscriptions_are_released() {
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nvirtual_room_idle_seconds = 10\n").await;
     cluster.register(0, "owner").await;
@@ -165,7 +165,7 @@ async fn idle_rooms_and_closed_subscriptions_are_released() {
         .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
     let cluster =
         TestCluster::start_with(1, &["d0"], "[limits]\nstream_bytes_per_session_max = 65536\n").await;
@@ -208,7 +208,7 @@ async fn slow_subscriber_loses_the_oldest_frames_and_delays_no_other() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
     const LENGTH_MAX: usize = 5_000;
     let extra = format!("[limits]\nbig_data_bytes_max = {LENGTH_MAX}\n");
@@ -232,7 +232,7 @@ async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
     assert_eq!(other.big(Command::BigBinary).await, (alice, b"after".to_vec()));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn partial_big_data_before_login_closes_the_connection() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let mut stranger = Raw::connect(cluster.port(0)).await;
@@ -381,7 +381,7 @@ impl Streaming {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn stream_continues_when_its_relay_crashes_or_stalls() {
     let mut streaming = Streaming::begin(true).await;
     streaming.push_and_check(100).await;
@@ -395,7 +395,7 @@ async fn stream_continues_when_its_relay_crashes_or_stalls() {
     streaming.is_stopped_and_back().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn stream_continues_when_its_relay_leaves() {
     let mut streaming = Streaming::begin(false).await;
     streaming.leaves().await;
@@ -413,7 +413,7 @@ async fn stream_continues_when_its_relay_leaves() {
     assert_eq!(owner.refusal(Command::Stream).await.0, 4105);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rust_client_streams_and_sends_big_data() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (owner_id, friend_id) = cluster.friends("owner", "friend").await;
@@ -479,7 +479,7 @@ async fn next(events: &mut Events) -> Event {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn json_stream_carries_every_byte_value() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let owner_id = cluster.register(0, "owner").await;

@@ -104,7 +104,7 @@ fn is_empty(list: &Value) -> bool {
     list.as_array().is_some_and(Vec::is_empty)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn one_registration_wins_and_changes_hold_everywhere() {
     let sites = Sites::start(&[1, 2, 1]).await;
     let attempts = [(EAST, "east"), (WEST, "west"), (NORTH, "north")];
@@ -192,7 +192,7 @@ async fn one_registration_wins_and_changes_hold_everywhere() {
     assert_eq!(code(&sites.register(WEST, "alice", "again").await), Some(4101));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unreachable_registrar_stops_only_registrations() {
     let mut sites = Sites::start(&[1, 1]).await;
     let (_, bob) = sites.all[WEST].friends("alice", "bob").await;
@@ -261,7 +261,7 @@ async fn unreachable_registrar_stops_only_registrations() {
     assert!(sites.register(WEST, "dave", "secret").await.ok);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn valid_login_is_never_refused_for_good_because_replication_is_behind() {
     let sites = Sites::start(&[1, 1]).await;
     let alice = sites.all[WEST].register(0, "alice").await;
@@ -307,7 +307,7 @@ async fn valid_login_is_never_refused_for_good_because_replication_is_behind() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn reset_outranks_a_later_change_with_the_stolen_password() {
     let sites = Sites::start(&[1, 1]).await;
     let alice = sites.all[WEST].register(0, "alice").await;
@@ -329,7 +329,7 @@ async fn reset_outranks_a_later_change_with_the_stolen_password() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
     let mut sites = Sites::start(&[1, 1]).await;
     let backup = sites.all.backup(EAST);
@@ -376,7 +376,7 @@ async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     let mut sites = Sites::prepare(&[1, 1]);
     let webhooks = [Receiver::start().await, Receiver::start().await];

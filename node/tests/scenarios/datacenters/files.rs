@@ -99,7 +99,7 @@ async fn until_west_reports(sites: &Deployment, missing: u64, texts: &[&str]) {
     assert_ne!(sites.peer_status(WEST, EAST).await["state"], "Retired");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn copies_continue_after_a_crash_and_are_erased_with_their_message() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -169,7 +169,7 @@ async fn copying_node(cluster: &TestCluster) -> usize {
     panic!("no node is copying");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_killed_one() {
     // These two databases have their homes on different nodes.
@@ -264,7 +264,7 @@ fn restore_west(sites: &mut Deployment) {
     run(["restore", "--from"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     let mut sites = Deployment::default();
@@ -330,7 +330,7 @@ async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
     eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_retirement_waits_for_a_message_that_is_owed_but_not_for_expired_ones() {
     let mut west = site().with_attachments("sweep_interval_seconds = 1");
@@ -383,7 +383,7 @@ async fn retiring_with_a_lost_file() -> (Deployment, Alice, [Sent; 2]) {
     (sites, alice, files)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
     let (mut sites, mut alice, [kept, lost]) = retiring_with_a_lost_file().await;
@@ -397,7 +397,7 @@ async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
     sites[WEST].until_files(1).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_stopped_data_center_is_retired_without_its_lost_file() {
     let (mut sites, alice, [kept, _]) = retiring_with_a_lost_file().await;

@@ -12,7 +12,7 @@ use tim_wire::Encoding;
 use tim_wire::extension::{TimRequest, op};
 use tokio::time::{Instant, sleep};
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
     let sites = Deployment::start(&[1, 1]).await;
     let ring = [7, 8].map(base64_key).join("\n");

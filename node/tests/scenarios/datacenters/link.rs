@@ -33,7 +33,7 @@ async fn owed_rows(cluster: &TestCluster, site: usize) -> u64 {
     database.backlog(peer).await.unwrap().rows
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
     let mut sites = Deployment::prepare(&[1, 1]);
     sites.run(EAST).await;
@@ -84,7 +84,7 @@ async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
     sites[WEST].login(0, "alice").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn lost_data_centre_is_retired_for_good() {
     let mut sites = Deployment::prepare(&[1, 2, 1]);
     let (token, lines) = make_token("read", "read");
@@ -147,7 +147,7 @@ async fn lost_data_centre_is_retired_for_good() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn wrong_clock_is_reported_and_keeps_causal_order() {
     let mut sites = Deployment::prepare(&[1, 1]);
     sites[EAST].nodes[0].clock_offset = Duration::from_hours(1);
@@ -177,7 +177,7 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
     assert!(acceptance.mid > request.mid, "{request:?} {acceptance:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_replication_begins_only_when_every_node_is_configured() {
     let mut sites = Deployment::default();

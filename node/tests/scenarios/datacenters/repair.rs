@@ -128,7 +128,7 @@ impl Released {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn released_cluster_gains_a_data_center_under_load() {
     let released = Released::unpack();
     let mut east = released.filled_cluster();
@@ -282,7 +282,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
     assert!(is_refilled(west, &chats).await);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_sweep_returns_cursors_to_a_restored_data_center() {
     let mut deployment = Deployment::start(&[1, 1]).await;
@@ -308,7 +308,7 @@ async fn full_sweep_returns_cursors_to_a_restored_data_center() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn restored_sqlite_is_refilled() {
     backup_is_restored(None).await;
 }
@@ -325,7 +325,7 @@ async fn full_restored_mariadb_is_refilled() {
     backup_is_restored(Some(Kind::MariaDb)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn list_is_refilled_when_only_its_database_loses_commits() {
     let mut deployment = Deployment::prepare(&[1]);
     deployment.adopt(TestCluster::prepare(1, &["d0", "d1"]).steady());

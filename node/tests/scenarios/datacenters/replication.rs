@@ -88,7 +88,7 @@ async fn start_on(engine: Option<Kind>, mut deployment: Deployment) -> Deploymen
     deployment
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn clients_in_different_data_centres_chat_and_move() {
     let deployment = Deployment::start(&[1, 1]).await;
     let mut alice = new_user(&deployment, EAST, "alice").await;
@@ -204,7 +204,7 @@ async fn one_trace_follows_a_message_across_data_centres() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn wrong_clock_dates_no_message_in_the_future() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     deployment[WEST].nodes[0].clock_offset = Duration::from_hours(24);
@@ -228,7 +228,7 @@ async fn wrong_clock_dates_no_message_in_the_future() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn question_is_relayed_before_its_answer_around_a_cut_link() {
     let deployment = Deployment::start(&[1, 1, 1]).await;
     let mut alice = new_user(&deployment, EAST, "alice").await;
@@ -330,7 +330,7 @@ async fn revoke_across(mut clients: [(&mut Person, Option<i64>); 2], peer: &str)
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn both_sides_of_a_cut_merge_on_sqlite() {
     Box::pin(both_sides_of_a_cut_merge(None)).await;
 }
@@ -343,7 +343,7 @@ async fn full_both_sides_of_a_cut_merge_on_postgresql_and_mariadb() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     deployment[EAST].extra =
@@ -392,7 +392,7 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     alice.skip_to_text("reply").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn ban_in_a_damaged_event_arrives_through_the_sweep() {
     let deployment = Deployment::start(&[1, 1]).await;
     let mut alice = new_user(&deployment, EAST, "alice").await;
@@ -470,7 +470,7 @@ fn accounts(number: usize) -> [AccountId; 2] {
     ["from", "to"].map(|name| AccountId::new(format!("{name}{number}")).unwrap())
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn malformed_event_blocks_only_its_conversation() {
     let deployment = Deployment::start(&[1, 1]).await;
     let conversation = ConversationId([7; 16]);
@@ -494,7 +494,7 @@ async fn malformed_event_blocks_only_its_conversation() {
     assert!(metric(&deployment[EAST], "tim_border_blocked_total").await >= 1.0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
     const CONVERSATIONS: usize = 5_000;
@@ -548,7 +548,7 @@ async fn split_while_replicating(engine: Option<Kind>) {
     deployment.in_sync().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn split_while_replicating_on_sqlite() {
     Box::pin(split_while_replicating(None)).await;
 }

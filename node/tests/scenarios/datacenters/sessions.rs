@@ -204,7 +204,7 @@ async fn transient_frames_cross_and_an_account_is_offline_only_without_any_sessi
     assert_eq!(sites.presence_events(EAST, &bob.id), [""; 0]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 1, 1]), 3).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -234,7 +234,7 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
     let sites = Sites::start(Deployment::prepare(&[1, 1]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -267,7 +267,7 @@ async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 2]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -287,7 +287,7 @@ async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     exchange_transient_frames(&mut bob, &mut alice).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn route_is_empty_without_data_centers() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     assert_eq!(route(&cluster, "?account=alice").await, [""; 0]);

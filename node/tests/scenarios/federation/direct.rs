@@ -26,7 +26,7 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
         .any(|window| window == needle.as_bytes())
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn users_of_the_same_name_chat_across_clusters() {
     let mut net = Federation::start(&[1, 1]).await;
     let (owner, mut one) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -218,7 +218,7 @@ async fn block(one: &mut User, other: &mut User) {
     assert_error(again.error, "blocked");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner() {
     let mut net = Federation::prepare(&[1]);
     let (token, lines) = make_token("admin", "admin");
@@ -333,7 +333,7 @@ async fn refuse_mixed_and_unsupported(local: &mut Raw, user: &mut User, friend: 
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn account_named_like_an_address_works_locally_and_prevents_federation() {
     let mut cluster = TestCluster::start_with(1, &["d0"], "[accounts]\nids = \"names\"\n").await;
     let name = Master(1).address().to_string();

@@ -51,7 +51,7 @@ async fn lookup(channel: &Channel, master: Master) -> Result<Bytes, tonic::Statu
     Ok(reply?.into_inner().host_record)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_restart() {
     let mut net = Federation::start(&[1, 2, 1]).await;
     // Beta's second node forwards its lookups and publications to the first.
@@ -93,7 +93,7 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     until_found(&mut bob.client, Master(4), net.id(GAMMA)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn lookups_and_publications_continue_without_node_0() {
     let mut net = Federation::prepare(&[1]);
     net.adopt(TestCluster::prepare(3, &["d0"]));
@@ -157,7 +157,7 @@ async fn lookups_and_publications_continue_without_node_0() {
     until_found(&mut bob, Master(4), net.id(gamma)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn checksummed_address_is_accepted_and_a_typo_is_named() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -179,7 +179,7 @@ async fn checksummed_address_is_accepted_and_a_typo_is_named() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn admin_api_reads_a_checksummed_address_as_its_account_id() {
     let mut net = Federation::prepare(&[1]);
     let (token, lines) = make_token("admin", "admin");
@@ -233,7 +233,7 @@ async fn admin_api_reads_a_checksummed_address_as_its_account_id() {
     assert_eq!((is_audited(&bob.id), is_audited(&shown)), (true, false));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
     let mut net = Federation::prepare(&[1, 1]);
     net.configure(BETA, |settings| {
@@ -284,7 +284,7 @@ async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
         .unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn clusters_reach_each_other_by_host_name() {
     let mut net = Federation::prepare(&[1, 1]);
     for site in [ALPHA, BETA] {
@@ -297,7 +297,7 @@ async fn clusters_reach_each_other_by_host_name() {
     befriend(&mut alice, &mut bob).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     let net = Federation::start(&[1, 1]).await;
     let invitation = host(&net, BETA, Master(1)).await;
@@ -330,7 +330,7 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     assert_eq!(lookup(&peer, Master(2)).await.unwrap(), "");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn ports_are_closed_without_the_section() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];

@@ -116,7 +116,7 @@ impl Device {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     let net = Federation::start(&[1, 1]).await;
     let mut one = Box::pin(Device::join(&net, ALPHA)).await;
@@ -149,7 +149,7 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn member_whose_host_is_down_reads_a_sender_that_it_has_never_met() {
     let net = Federation::start(&[1, 1, 1]).await;
     let mut alice = Box::pin(Device::join(&net, ALPHA)).await;

@@ -92,7 +92,7 @@ async fn until_stalled(owner: &mut Owner, text: &str) -> (Option<i32>, Option<i3
     (network.files_copied, network.files)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let quota = format!("quota_bytes = {}", 2 * LARGE + 1_000);
@@ -158,7 +158,7 @@ async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     net[GAMMA].until_files(1).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let gamma = TestCluster::prepare(1, &["d0"]).steady();

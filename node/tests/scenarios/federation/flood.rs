@@ -89,7 +89,7 @@ async fn start_with_quota(events_per_second: u64) -> Federation {
     net
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn flooding_peer_is_held_to_its_quota_while_local_chat_continues() {
     const QUOTA: u64 = 20;
     let net = start_with_quota(QUOTA).await;

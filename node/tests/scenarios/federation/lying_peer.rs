@@ -65,7 +65,7 @@ async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: 
     second.id
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn forged_events_in_a_room_have_no_effect() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
@@ -186,7 +186,7 @@ async fn signal_typing(peer: &TestPeer, sender: Master) {
         .unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
@@ -254,7 +254,7 @@ async fn check_sizes(liar: &TestPeer) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn non_friends_are_limited_in_size_and_open_requests() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;

@@ -71,7 +71,7 @@ async fn own_record(user: &mut User) -> Option<String> {
     Some(String::from_utf8(record.to_vec()).unwrap())
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (mut old, mut alice, mut bob, rooms) = acquainted(&net).await;
@@ -145,7 +145,7 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (first, mut at_first, mut bob, rooms) = acquainted(&net).await;
@@ -196,7 +196,7 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     exchange(&mut alice, &mut bob, Some(&rooms[0]), "last").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, alice, mut bob, rooms) = acquainted(&net).await;
@@ -251,7 +251,7 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, _, mut bob, rooms) = acquainted(&net).await;
@@ -281,7 +281,7 @@ async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn contacts_host_restates_after_a_move_and_shares_no_account() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;

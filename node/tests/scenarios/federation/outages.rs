@@ -29,7 +29,7 @@ async fn reopen(net: &Federation, site: usize, (name, id): (&str, &str)) -> User
     Owner::log_in(net, site, (name, id)).await.open("phone").await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     let mut net = Federation::start(&[1, 1]).await;
     let (alice_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -97,7 +97,7 @@ async fn exchange_with_present_dates(from: &mut User, to: &mut User, text: &str)
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messages_flow_during_and_after_a_wrong_clock() {
     let mut net = Federation::start(&[1, 1]).await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -118,7 +118,7 @@ async fn messages_flow_during_and_after_a_wrong_clock() {
     exchange_with_present_dates(&mut bob, &mut alice, "after a start with a wrong clock").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messages_that_arrive_after_a_cut_are_unread_on_both_hosts() {
     let net = Federation::start(&[1, 1]).await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;

@@ -21,7 +21,7 @@ async fn expect(user: &mut User, texts: &[&str]) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;

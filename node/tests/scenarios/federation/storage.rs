@@ -107,12 +107,12 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
     (net, owner.id, texts[3..].to_vec())
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn account_over_its_quota_waits_alone() {
     Box::pin(exceed_quota()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_standby_charges_a_friend_but_not_its_own_user() {
     let (mut net, token) = with_quota(&[1, 1]);
@@ -145,7 +145,7 @@ async fn full_standby_charges_a_friend_but_not_its_own_user() {
     assert!((1..50_000).contains(&bytes), "{measured}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn friend_cannot_pass_for_a_hosted_user() {
     let (mut net, _) = with_quota(&[1]);
     net.run_all().await;
@@ -165,7 +165,7 @@ async fn friend_cannot_pass_for_a_hosted_user() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
     let (mut net, token) = with_quota(&[1, 1]);
@@ -199,7 +199,7 @@ async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
     let mut net = Federation::prepare(&[1, 1]);
@@ -240,7 +240,7 @@ async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_waiting_events_arrive_once_retention_frees_space() {
     let (mut net, owner, texts) = Box::pin(exceed_quota()).await;
@@ -256,7 +256,7 @@ async fn full_waiting_events_arrive_once_retention_frees_space() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
     let mut net = Federation::prepare(&[1, 1, 1, 1]);
@@ -319,7 +319,7 @@ async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_membe
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_restored_host_fetches_cursors_from_the_other_host() {
     let mut net = Federation::start(&[1, 1]).await;

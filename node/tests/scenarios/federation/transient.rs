@@ -68,7 +68,7 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
     assert_eq!(http::request(beta, "GET", &foreign, &[]).await.unwrap().0, 404);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
     let mut net = Federation::default();
     net.adopt(TestCluster::prepare(1, &["d0"]).with_attachments(""));

@@ -44,7 +44,7 @@ fn assert_within_budgets(sizes: &BTreeMap<String, (usize, bool)>) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn page_and_linked_files_have_type_policy_and_etag() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.port(0);
@@ -113,7 +113,7 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
     assert_within_budgets(&sizes);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn other_paths_and_methods_are_redirected_or_refused() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.port(0);
@@ -128,7 +128,7 @@ async fn other_paths_and_methods_are_redirected_or_refused() {
     assert_eq!(post.code, 405);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn about_reports_registration_node_names_and_page_version() {
     let cluster = TestCluster::start(2, &["d0"]).await;
     let about = async |port| {
@@ -152,7 +152,7 @@ async fn about_reports_registration_node_names_and_page_version() {
     assert_eq!(about(closed.port(0)).await["registration"], false);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn page_can_be_disabled() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();

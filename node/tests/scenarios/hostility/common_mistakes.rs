@@ -117,7 +117,7 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
     ]
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn errors_for_common_mistakes_state_cause_and_remedy() {
     let extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");
     let cluster = TestCluster::start_with(1, &["d0"], &extra).await;

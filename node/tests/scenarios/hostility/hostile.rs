@@ -65,7 +65,7 @@ fn close_code(bytes: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes([frame[2], frame[3]]))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn only_login_and_ping_are_accepted_before_login() {
     let mut peaceful = Peaceful::begin("").await;
     let port = peaceful.port();
@@ -83,7 +83,7 @@ async fn only_login_and_ping_are_accepted_before_login() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn malformed_and_partial_frames_close_only_their_connection() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 5000\n").await;
     let port = peaceful.port();
@@ -116,7 +116,7 @@ async fn malformed_and_partial_frames_close_only_their_connection() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_frame_that_is_too_large_is_refused_before_it_is_read() {
     let limits = "[limits]\nframe_bytes_max = 4096\nlogin_frame_bytes_max = 4096\n";
     let mut peaceful = Peaceful::begin(limits).await;
@@ -193,7 +193,7 @@ fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
     ]
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn malformed_payloads_get_an_error() {
     let mut peaceful = Peaceful::begin("[limits]\nlogin_frame_bytes_max = 262144\n").await;
     let mut client = peaceful.cluster.login(0, "mallory").await;
@@ -249,7 +249,7 @@ async fn malformed_payloads_get_an_error() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
     const ENTRIES: usize = 330_000;
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_interval_seconds = 0\n").await;
@@ -281,7 +281,7 @@ async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn hundreds_of_unauthenticated_connections_block_no_login() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 4000\n").await;
     let port = peaceful.port();
@@ -309,7 +309,7 @@ async fn hundreds_of_unauthenticated_connections_block_no_login() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn idle_unauthenticated_connection_is_evicted_at_limit() {
     let limits = "[limits]\nunauthenticated_max = 20\n[sessions]\nlogin_timeout_millis = 300000\n";
     let mut peaceful = Peaceful::begin(limits).await;
@@ -338,7 +338,7 @@ async fn idle_unauthenticated_connection_is_evicted_at_limit() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn connection_with_a_pending_login_is_not_evicted() {
     let (asked, mut waiting) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
     let answer = move |body: String| async move {
@@ -388,7 +388,7 @@ async fn connection_with_a_pending_login_is_not_evicted() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn login_beyond_the_connection_limit_is_closed() {
     let mut peaceful = Peaceful::begin("[limits]\nconnections_max = 30\n").await;
     let port = peaceful.port();
@@ -428,7 +428,7 @@ async fn upgrade(port: u16) -> (u16, String) {
 }
 
 /// One and a half frames arrive in the same packet as the upgrade request.
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn frames_sent_with_the_upgrade_request_are_handled() {
     const PING: u8 = 0x89;
     const PONG: u8 = 0x8a;
@@ -444,7 +444,7 @@ async fn frames_sent_with_the_upgrade_request_are_handled() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn incomplete_http_request_times_out() {
     let mut peaceful = Peaceful::begin("").await;
     let mut idle = Socket::plain(peaceful.port()).await;
@@ -464,7 +464,7 @@ async fn incomplete_http_request_times_out() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn flood_is_rate_limited_with_a_retry_time_and_spares_others() {
     const BURST: usize = 50;
     const FLOOD: usize = 2_000;
@@ -513,7 +513,7 @@ async fn flood_is_rate_limited_with_a_retry_time_and_spares_others() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn burst_of_queries_is_delayed_not_refused() {
     const FRIENDS: usize = 40;
     let peaceful = Peaceful::begin("[limits]\nsession_requests_per_second = 20\n").await;
@@ -530,7 +530,7 @@ async fn burst_of_queries_is_delayed_not_refused() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn query_that_would_wait_too_long_is_refused() {
     const DEVICES: usize = 12;
     let extra = format!(
@@ -570,7 +570,7 @@ async fn query_that_would_wait_too_long_is_refused() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn all_sessions_of_an_account_share_its_rate() {
     let extra = "[limits]\naccount_requests_per_second = 40\n[sessions]\nper_account_max = 4\nper_device_class_max = 4\n";
     let peaceful = Peaceful::begin(extra).await;
@@ -600,7 +600,7 @@ async fn all_sessions_of_an_account_share_its_rate() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_stops_reading_from_a_client_that_does_not_read() {
     let mut peaceful =
         Peaceful::begin("[limits]\noutbound_bytes_max = 65536\nframe_bytes_max = 1024\nsession_requests_per_second = 0\naccount_requests_per_second = 0\n").await;
@@ -633,7 +633,7 @@ async fn node_stops_reading_from_a_client_that_does_not_read() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn password_change_attempts_share_the_failed_login_limit() {
     let mut peaceful = Peaceful::begin("[limits]\nfailed_logins_per_address_per_minute = 1\n").await;
     let found = &mut peaceful.alice;
@@ -653,7 +653,7 @@ async fn password_change_attempts_share_the_failed_login_limit() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn logins_and_registrations_are_rate_limited_and_disabled_commands_refused() {
     let extra = "[limits]\nfailed_logins_per_address_per_minute = 10\nregistrations_per_address_per_minute = 5\n\
                  [sessions]\ncommands_off = [15, 21, 42, 95]\n";

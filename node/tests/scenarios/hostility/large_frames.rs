@@ -15,7 +15,7 @@ const KIB: usize = 1 << 10;
 /// The largest frame that some clients accept.
 const SMALL_FRAME: usize = 8 * KIB;
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn login_frame_limit_does_not_apply_to_pipelined_frames() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.port(0);
@@ -47,7 +47,7 @@ async fn login_frame_limit_does_not_apply_to_pipelined_frames() {
     assert!(said.contains("limits.login_frame_bytes_max is 8192"), "{said}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn stalled_frame_times_out() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.port(0);
@@ -95,7 +95,7 @@ async fn talk(cluster: &TestCluster, kibibytes: &[usize]) -> String {
     alice_id
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn websocket_lengths_use_the_shortest_encoding() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -111,7 +111,7 @@ async fn websocket_lengths_use_the_shortest_encoding() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn offline_batches_fit_small_frames() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     talk(&cluster, &[1, 2, 3, 3, 20, 1, 1]).await;
@@ -161,7 +161,7 @@ async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> 
     panic!("nothing comes behind the large one: {sizes:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn message_is_truncated_after_a_close_with_1009() {
     let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[3, 20, 2]).await;
@@ -174,7 +174,7 @@ async fn message_is_truncated_after_a_close_with_1009() {
     assert_eq!(page.len(), 3);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn message_is_skipped_after_repeated_closes_with_1009() {
     let cluster = TestCluster::start_with(
         1,
@@ -188,7 +188,7 @@ async fn message_is_skipped_after_repeated_closes_with_1009() {
     assert_eq!(sizes, [1, 2]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[700, 1, 700, 1, 3_000, 700, 1, 1]).await;
@@ -216,7 +216,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     assert_eq!(sizes, [1, 1, 700, 3_000, 1, 700, 1, 700]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn many_profiles_are_returned_in_small_frames() {
     const NAMES: usize = 150;
     let cluster = TestCluster::start(1, &["d0"]).await;
@@ -272,7 +272,7 @@ async fn like_atim(cluster: &TestCluster, name: &str) -> Raw {
     client
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn atim_client_never_gets_a_large_frame() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[1, 20, 2]).await;
@@ -308,7 +308,7 @@ async fn atim_client_never_gets_a_large_frame() {
     assert_eq!((alice.name.as_deref(), &alice.cover), (Some("Alice"), &None));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn long_list_is_returned_in_small_frames() {
     const NAMES: usize = 300;
     let cluster =
@@ -331,7 +331,7 @@ async fn long_list_is_returned_in_small_frames() {
     assert_eq!(listed, blocked);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -351,7 +351,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     bob.ping().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn slow_reader_gets_all_big_data() {
     /// Together more than a socket buffers, and less than a session's queue holds.
     const PIECES: u8 = 120;

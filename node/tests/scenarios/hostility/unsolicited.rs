@@ -42,7 +42,7 @@ async fn exceeds(
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn relationship_changes_are_rate_limited_per_addressee() {
     let mut people = people("relationship_changes_per_minute = 2").await;
     let rooms = [people.room("alice", OPEN).await, people.room("alice", OPEN).await];
@@ -61,7 +61,7 @@ async fn relationship_changes_are_rate_limited_per_addressee() {
     people.join("eve", &rooms[0]).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn rooms_are_limited_per_account_and_from_non_friends() {
     let mut people = people("rooms_per_account_max = 3\nrooms_from_non_friends_max = 1").await;
     let of_eve = [people.room("eve", OPEN).await, people.room("eve", OPEN).await];
@@ -90,7 +90,7 @@ async fn rooms_are_limited_per_account_and_from_non_friends() {
         .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn open_friend_requests_are_limited_per_addressee() {
     let mut people = people("friend_requests_max = 1").await;
     let (alice, eve) = (people.id("alice"), people.id("eve"));
@@ -115,7 +115,7 @@ async fn open_friend_requests_are_limited_per_addressee() {
     people.at("eve").notice(FRIEND).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn friend_request_to_an_unknown_id_is_not_counted() {
     let mut people = people("friend_requests_max = 1\n[accounts]\nids = \"names\"").await;
     let mut errors = Vec::new();
@@ -126,7 +126,7 @@ async fn friend_request_to_an_unknown_id_is_not_counted() {
     assert!(errors[0] == errors[1] && errors[1] != Some(4111), "{errors:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
     let mut people = people("blocks_from_non_friends_max = 1").await;
     let (alice, bob, eve) = (people.id("alice"), people.id("bob"), people.id("eve"));
@@ -158,7 +158,7 @@ async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
     assert_eq!(error.code, Some(4110), "{error:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn large_presence_reaches_only_friends() {
     let mut people = people("").await;
     let to_list = Some(vec![people.id("bob")]);

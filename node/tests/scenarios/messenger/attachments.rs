@@ -149,7 +149,7 @@ async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_members_download_a_file_until_its_message_is_revoked() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"])
         .steady()
@@ -218,7 +218,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
     assert_eq!(used_bytes(people.at("alice")).await, 0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(limits);
@@ -274,7 +274,7 @@ async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     eventually("the interrupted upload is deleted", is_clean).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_deletion() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
     cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
@@ -330,7 +330,7 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn failed_sweep_is_retried_before_its_interval_ends() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.run_all().await;
@@ -352,7 +352,7 @@ async fn failed_sweep_is_retried_before_its_interval_ends() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
     let cluster = TestCluster::prepare(1, &["d0", "d1"])
         .with_attachments("file_bytes_max = 300000\nquota_bytes = 700000");
@@ -411,7 +411,7 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -467,7 +467,7 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let directory = cluster.directory.path().join("files");

@@ -64,7 +64,7 @@ impl User {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messenger_calls_work_against_a_node() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("file_bytes_max = 1000000");
     cluster.run_all().await;

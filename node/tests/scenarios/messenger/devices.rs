@@ -43,7 +43,7 @@ fn removal(id: &str) -> TimRequest {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn each_device_receives_every_message_until_it_is_removed() {
     let sessions = "[sessions]\nper_account_max = 2\nlogin_interval_seconds = 600\ncursors = \"per_device\"\n\
                     token_lifetime_seconds = 600";
@@ -124,7 +124,7 @@ async fn token_is_bound_to_its_device(it: &Administered) {
     assert_eq!(log_in(cluster, 0, &on("web")).await.err(), Some(4115));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn devices_and_events_cross_data_centers() {
     let sites = Deployment::start(&[1, 1]).await;
     let (east, west) = (&sites[EAST], &sites[WEST]);
@@ -182,7 +182,7 @@ async fn cluster_with_webhook() -> (Receiver, TestCluster) {
     (receiver, cluster)
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn webhooks_name_offline_recipients_and_report_changes_to_messages() {
     let (receiver, cluster) = cluster_with_webhook().await;
     let mut people = People::online_at(cluster, &["alice", "bob", "carol", "dave"]).await;

@@ -200,7 +200,7 @@ async fn chat(alice: &mut User, bob: &mut User) -> i64 {
     mid
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messenger_state_survives_a_split() {
     let mut cluster = one_node(&["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
@@ -225,7 +225,7 @@ async fn messenger_state_survives_a_split() {
     assert_eq!(alice.history().await, "moved +2");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     let mut deployment = Deployment::default();
     assert_eq!(deployment.adopt(data_center()), EAST);
@@ -277,7 +277,7 @@ async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     eventually_equals("second, east west".to_owned(), async || bob.history().await).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn retention_and_account_deletion_remove_messenger_state() {
     let sections = "[storage.retention]\nentries_per_conversation_max = 6\ninterval_seconds = 1\n\
                     [accounts.deletion]\nsettle_seconds = 1";

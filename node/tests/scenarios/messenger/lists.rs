@@ -124,7 +124,7 @@ async fn administer(site: &Administered, method: &str, path: &str, body: Value) 
     response
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn list_follows_contacts_messages_and_rooms() {
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let site = Administered::start_on(
@@ -143,7 +143,7 @@ async fn list_follows_contacts_messages_and_rooms() {
     block_hides_receipts(&site, &mut alice, &mut bob).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invisible_entries_do_not_reorder_the_list() {
     let site = Administered::start_on(TestCluster::prepare(1, &["d0"]), "").await;
     let mut alice = User::new(&site, "alice", Encoding::Json).await;
@@ -415,7 +415,7 @@ async fn block_hides_receipts(site: &Administered, alice: &mut User, bob: &mut U
     assert!(bob.receipts(with_peer(op::RECEIPTS, &alice.id)).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn admin_api_pages_forwards_searches_clears_and_hides() {
     let site = Administered::start(1, "").await;
     let (alice, bob) = site.cluster.friends("alice", "bob").await;

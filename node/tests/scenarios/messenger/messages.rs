@@ -123,7 +123,7 @@ impl Scene {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn edits_reactions_and_moderation() {
     let mut scene = Scene::start().await;
     Box::pin(direct_edits_and_reactions(&mut scene)).await;
@@ -363,7 +363,7 @@ async fn closing_and_deleting_the_room(scene: &mut Scene) {
     scene.api("GET", &path, Value::Null, 404).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn refused_requests_get_a_response() {
     for (config, code, cause) in [
         ("[sessions]\ncommands_off = [98]\n", 4107, "sessions.commands_off"),

@@ -122,7 +122,7 @@ async fn check(cluster: &TestCluster, state: &State) {
     Raw::logged_in(cluster.port(0), &auth).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn room_state_survives_a_split_and_a_restore() {
     let extra = format!("{CONFIG}[partitioning]\nlayout = [{{ from = 0, database = \"d0\" }}]\n");
     let mut source = TestCluster::start_with(1, &["d0", "d1"], &extra).await;

@@ -35,7 +35,7 @@ async fn log_in(it: &Administered, name: &str) -> Raw {
     Raw::online(it.cluster.port(0), name, None, Encoding::Json).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
     let mut it = Administered::start(1, CONFIG).await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -109,7 +109,7 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
     assert_eq!(get(&it, &format!("/rooms/{room}")).await["members"], 3);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn pin_of_an_erased_message_frees_its_place_and_pins_survive_a_restart() {
     let mut it = Administered::start(1, "").await;
     let alice = it.register("alice").await;

@@ -271,7 +271,7 @@ impl Scene {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn streamed_message_grows_on_all_devices_and_is_stored_once() {
     let mut scene = Scene::start("").await;
     Box::pin(scene.late_devices_catch_up()).await;
@@ -289,7 +289,7 @@ async fn streamed_message_grows_on_all_devices_and_is_stored_once() {
     assert_eq!(ids, [8, 7, 6, 5, 2, 3, 1]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn stopping_node_stores_its_open_streams() {
     let mut scene = Scene::start("").await;
     scene.begin(1, "over a WebSocket").await;
@@ -314,7 +314,7 @@ async fn stopping_node_stores_its_open_streams() {
     assert_eq!(texts, ["over HTTP", "over a WebSocket"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
     let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&secret, "only the two of us know").unwrap();
@@ -333,7 +333,7 @@ async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
     assert_eq!(first.kind, event::TYPING);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_pieces_reach_another_data_center() {
     let mut deployment = Deployment::prepare(&[1, 1]);

@@ -136,7 +136,7 @@ async fn upload_with_interruptions(cluster: &TestCluster, size: usize) {
     assert_eq!(alice.used_bytes().await, size);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn upload_resumes_on_another_node_and_leaves_one_file() {
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_attachments("");
     cluster.run_all().await;
@@ -200,7 +200,7 @@ async fn crash_and_restart(cluster: &mut TestCluster, alice: &mut Person, minute
     alice.raw = cluster.login(0, "alice").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn parts_survive_a_crash_and_are_deleted_when_cancelled_lost_or_abandoned() {
     let settings = "idle_timeout_millis = 2000\nsweep_interval_seconds = 60";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(settings);
@@ -301,7 +301,7 @@ async fn upload_and_read_back(client: &Client, chat: &Chat, content: &[u8]) -> T
     upload
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.run_all().await;
@@ -321,7 +321,7 @@ async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     assert!(matches!(failed, Err(TransferError::Interrupted(_))), "{failed:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn client_uses_put_below_the_feature_level() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.extra = "[upgrade]\nhold_feature_level = 2\n".to_owned();

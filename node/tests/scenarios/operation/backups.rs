@@ -108,7 +108,7 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     later.check().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn restored_data_center_is_unready_until_it_has_caught_up() {
     let mut deployment = Deployment::start(&[1, 1]).await;
     deployment[WEST].register(0, "alice").await;

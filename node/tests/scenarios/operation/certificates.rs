@@ -105,7 +105,7 @@ async fn answers((client, events): &mut (Client, Events)) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn external_certificate_is_served_and_renewed_without_disconnects() {
     let mut it = Public::prepare();
     it.issue(false);
@@ -150,7 +150,7 @@ async fn external_certificate_is_served_and_renewed_without_disconnects() {
     it.log_in("bob").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn missing_certificate_blocks_clients_and_is_reported() {
     let mut it = Public::prepare();
     it.cluster.spawn(0);

@@ -79,7 +79,7 @@ fn lose_volume(cluster: &TestCluster, index: usize) {
     std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unused_database_is_closed_and_one_in_use_is_kept() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     await_control_group(&cluster).await;
@@ -111,7 +111,7 @@ async fn unused_database_is_closed_and_one_in_use_is_kept() {
     cluster.login(0, "alice").await.ping().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn new_cluster_is_founded_once_an_unusable_database_is_removed() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     replace_file(&cluster.directory.path().join("dsn/d0"), "");
@@ -146,7 +146,7 @@ async fn replace_first_database(cluster: &mut TestCluster) {
     pair.check_stored(cluster, 0).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_cluster_survives_the_removal_of_its_first_database() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);

@@ -37,7 +37,7 @@ fn rename_databases(cluster: &TestCluster, from: &str, to: &str) {
     replace_file(&file, &text.replace(from, to));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn added_database_is_opened_and_a_split_waits_for_it() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -88,7 +88,7 @@ async fn added_database_is_opened_and_a_split_waits_for_it() {
     assert_eq!(sender.text().await, "still here");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn database_without_slots_is_not_missed_in_lists() {
     let it = Administered::start(1, "").await;
     let dsn = it.cluster.directory.path().join("dsn").join("d2");
@@ -106,7 +106,7 @@ async fn database_without_slots_is_not_missed_in_lists() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn database_with_another_id_scheme_is_refused() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
@@ -132,7 +132,7 @@ async fn database_with_another_id_scheme_is_refused() {
     cluster.login(0, "alice").await.ping().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_configuration_reload_is_reported_and_ignored() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     rename_databases(&cluster, "databases = [\"d0\"]", "database = [\"d0\"]");
@@ -208,7 +208,7 @@ async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32
     Err((error.code.unwrap(), error.info.unwrap()))
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn unavailable_database_affects_only_its_slots() {
     let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
@@ -261,12 +261,12 @@ async fn starts_without_a_database(lose_the_control_group: bool) {
     assert_eq!(outcome(&mut sender, &people.far.1, "far").await, Ok(()));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_starts_and_serves_with_one_database_unavailable() {
     starts_without_a_database(false).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_reads_the_map_from_fences_with_one_database_unavailable() {
     starts_without_a_database(true).await;
 }

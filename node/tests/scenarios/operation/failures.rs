@@ -18,7 +18,7 @@ async fn told(cluster: &TestCluster, index: usize, code: &str) -> String {
     body
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_stays_up_and_recovers_from_a_missing_or_wrong_dsn() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let file = cluster.directory.path().join("dsn").join("d1");
@@ -49,7 +49,7 @@ async fn node_stays_up_and_recovers_from_a_missing_or_wrong_dsn() {
     assert_eq!(told_once + errors, 1, "logged once, however often it was tried");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn port_in_use_stops_the_start_and_names_its_process() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = cluster.port(0);
@@ -64,7 +64,7 @@ async fn port_in_use_stops_the_start_and_names_its_process() {
     assert!(log.contains(&expected), "{log}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn another_cluster_secret_keeps_a_node_apart() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.run(0).await;
@@ -91,7 +91,7 @@ async fn another_cluster_secret_keeps_a_node_apart() {
     cluster.see_each_other(2).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn expired_certificate_is_reported_and_replaced_without_a_restart() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let tls = cluster.directory.path().join("tls");
@@ -108,7 +108,7 @@ async fn expired_certificate_is_reported_and_replaced_without_a_restart() {
         .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_waits_for_missing_files() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let key = cluster.directory.path().join("storage.key");
@@ -127,7 +127,7 @@ async fn node_waits_for_missing_files() {
     cluster.ready(0).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn another_storage_key_is_refused() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.terminate(0).await;
@@ -173,7 +173,7 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
     assert!(!receiver.offline().await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
@@ -205,7 +205,7 @@ async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
     cluster.see_each_other(1).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn paused_node_rejoins_and_serves() {
     let cluster = TestCluster::start(2, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -220,7 +220,7 @@ async fn paused_node_rejoins_and_serves() {
     assert_eq!(receiver.text().await, "back");
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn brief_link_outage_leaves_no_message_undelivered() {
     let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
@@ -257,7 +257,7 @@ async fn exchange(clients: &mut [Raw; 2], accounts: [&str; 2], text: &str) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     // Neither a periodic check nor a view change may stand in for the delivery stream.
@@ -300,7 +300,7 @@ async fn terminated_node_closes_with_the_restart_code_and_exits_cleanly() {
     assert_eq!(cluster.ended(0).await, Some(0));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn login_on_a_draining_node_is_closed_without_a_refusal() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;

@@ -16,7 +16,7 @@ async fn await_age(cluster: &TestCluster, what: &str, fits: fn(f64) -> bool) {
         .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn undelivered_age_grows_until_the_client_confirms_or_disconnects() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;

@@ -20,7 +20,7 @@ async fn searches(cluster: &TestCluster) -> u64 {
     total().await - before
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn idle_sessions_search_only_while_a_node_is_missing() {
     let mut cluster = TestCluster::start_with(2, &["d0"], "[sessions]\nundelivered_check_seconds = 2").await;
     cluster.friends("alice", "bob").await;

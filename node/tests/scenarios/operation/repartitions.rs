@@ -189,7 +189,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
     cluster.friends("alice", "bob").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn held_feature_level_allows_only_a_plain_split() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
@@ -227,7 +227,7 @@ async fn held_feature_level_allows_only_a_plain_split() {
     until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
     let cluster = cluster(1).await;
     cluster.friends("alice", "bob").await;

@@ -209,7 +209,7 @@ impl Scaling {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_scaling_to_16_nodes_and_back_moves_no_data_and_loses_nothing() {
     let mut scaling = Scaling::start().await;

@@ -4,7 +4,7 @@
 
 use crate::support::TestCluster;
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn gauges_add_up_over_the_configured_shards() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).sharded();
     cluster.run_all().await;

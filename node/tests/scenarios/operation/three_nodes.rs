@@ -133,7 +133,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn operator_does_not_cancel_a_pre_stop_drain() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let pair = Pair::begin(&cluster, 0, PAUSE).await;
@@ -161,7 +161,7 @@ async fn operator_does_not_cancel_a_pre_stop_drain() {
     pair.check().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn delivery_continues_after_a_cancelled_drain() {
     let cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -254,7 +254,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     // All slots start in d0, and d1 is empty.

@@ -340,7 +340,7 @@ async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair], rel
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_without_the_delivery_stream_gets_single_calls() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.spawn(0);

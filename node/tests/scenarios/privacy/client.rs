@@ -159,7 +159,7 @@ async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
     port
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn devices_exchange_content_that_the_server_never_sees() {
     let hook = Receiver::start().await;
     let cluster = TestCluster::prepare(3, &["d0", "d1"]).with_attachments("");
@@ -361,7 +361,7 @@ async fn rooms(alice: &mut Device, bob: &mut Device) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     SESSIONS.clone_into(&mut cluster.extra);
@@ -394,7 +394,7 @@ async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
@@ -433,7 +433,7 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
     alice.expect("answer").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
     let mut deployment = Deployment::default();
     for _ in [EAST, WEST] {

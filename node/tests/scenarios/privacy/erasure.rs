@@ -129,7 +129,7 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str, other: Option<&str>) -> T
     ack
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleted_room_is_unreadable_and_releases_its_files() {
     let scene = Scene::start("").await;
     let bob = scene.it.register("bob").await;
@@ -175,7 +175,7 @@ async fn deleted_room_is_unreadable_and_releases_its_files() {
     assert_eq!(scene.webhook_texts(114).await, ["omitted"; 114]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn whatever_revokes_a_login_token_revokes_attachment_paths() {
     let scene = Scene::start("").await;
     let block = json!({"seconds": 60});
@@ -227,7 +227,7 @@ async fn whatever_revokes_a_login_token_revokes_attachment_paths() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -271,7 +271,7 @@ async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
     let scene = Scene::start(ANYONE).await;
     let history = async |client: &mut Raw, peer: &str| {
@@ -319,7 +319,7 @@ async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn webhooks_neither_store_nor_send_erased_or_replaced_text() {
     let scene = Scene::start(ANYONE).await;
     let (mut anna, _) = scene.login("anna").await;

@@ -239,7 +239,7 @@ async fn friends(cluster: &TestCluster) -> (User, User) {
     )
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn direct_conversation_from_setup_to_account_deletion() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
     cluster.extra = format!("{SESSIONS}[accounts.deletion]\nsettle_seconds = 1\n");
@@ -397,7 +397,7 @@ async fn deletion_removes_keys_and_grants(
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn epoch_changes_lose_nothing_during_a_split_with_a_killed_node() {
     Box::pin(epoch_changes_lose_nothing(&[])).await;
 }
@@ -497,7 +497,7 @@ fn data_center() -> TestCluster {
     cluster
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn keys_join_merge_and_are_restored_across_data_centers() {
     let mut deployment = Deployment::default();
     deployment.adopt(data_center());

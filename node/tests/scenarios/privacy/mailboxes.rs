@@ -206,7 +206,7 @@ async fn only_the_right_keys_are_accepted(reader: &Visitor, writer: &mut Visitor
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn keys_and_tokens_authorise_and_entries_reach_other_nodes_in_order() {
     let cluster = TestCluster::start_with(
         2,
@@ -278,7 +278,7 @@ async fn keys_and_tokens_authorise_and_entries_reach_other_nodes_in_order() {
     assert_eq!(reader.raw.closed().await, Some(1012));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
     let cluster = TestCluster::start_with(
         1,
@@ -331,7 +331,7 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
     assert_eq!(reader.run(op::CREATE_MAILBOX, (3, 3), unspent).await, 4115);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
     for (config, level, cause) in [
         ("[mailboxes]\nenabled = false\n", 3, "mailboxes.enabled"),
@@ -350,7 +350,7 @@ async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn new_data_center_gets_mailboxes_and_a_cut_skips_no_entry() {
     let mut sites = Deployment::default();
     sites.adopt(TestCluster::start(1, &["d0"]).await);

@@ -212,7 +212,7 @@ fn stored(net: &Federation, sites: &[usize]) -> Vec<Record> {
     records
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn nothing_that_clusters_keep_links_private_contacts() {
     let tracing = Tracing::start();
     let mut net = Federation::prepare(&[1, 1]);

@@ -106,7 +106,7 @@ async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize
     woken
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woken_once() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -159,7 +159,7 @@ async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woke
     assert_eq!(settled(&cluster, &receiver, 0).await, ["in-a-room", "offline"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn mention_passes_a_mute_unless_it_is_cleared() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -210,7 +210,7 @@ async fn mention_passes_a_mute_unless_it_is_cleared() {
     assert_eq!(settled(&cluster, &receiver, 0).await, ["named"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     let receiver = PushReceiver::start().await.unwrap();
     let it = Administered::start_on(TestCluster::prepare(1, &["d0"]), &config(&receiver, 0)).await;
@@ -283,7 +283,7 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     assert!(log.contains("push_rejected") && !log.contains(&receiver.endpoint("phone")));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn refused_credentials_show_in_the_status_and_the_metrics() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -317,7 +317,7 @@ async fn revoke(client: &mut Raw, to: &str, mid: Option<i64>) {
     client.message().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn erased_messages_and_blocked_accounts_wake_no_device() {
     let receiver = PushReceiver::start().await.unwrap();
     let more = config(&receiver, 3_000) + "\n[accounts]\nallow_non_friend_messages = true\n";
@@ -356,7 +356,7 @@ async fn erased_messages_and_blocked_accounts_wake_no_device() {
     settled(cluster, &receiver, 0).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn another_node_sends_the_wake_of_a_killed_one() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]);
@@ -382,7 +382,7 @@ async fn another_node_sends_the_wake_of_a_killed_one() {
     assert!(settled(&cluster, &receiver, 1).await.len() <= 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn message_from_a_data_center_without_push_wakes_a_device_in_another() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();

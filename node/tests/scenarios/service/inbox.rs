@@ -73,7 +73,7 @@ fn texts(page: &TimResponse) -> Vec<String> {
         .collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn search_continues_after_each_budget_and_is_rate_limited() {
     for (messages_max, bytes_max) in [(3, 1 << 20), (1_000, 1)] {
         let (service, _node) = start_with(|config| {
@@ -139,7 +139,7 @@ async fn search_continues_after_each_budget_and_is_rate_limited() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news() {
     let (service, _node) = start_with(|_| {}).await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);

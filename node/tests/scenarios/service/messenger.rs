@@ -77,7 +77,7 @@ async fn pages(
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn everything_new_needs_the_feature_level() {
     let (service, _node) = start_with(|config| config.upgrade.hold_feature_level = 1).await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
@@ -112,7 +112,7 @@ async fn everything_new_needs_the_feature_level() {
     assert_eq!(service.delete_room(&room).await.err(), too_low);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn every_operation_has_a_declaration() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
@@ -127,7 +127,7 @@ async fn every_operation_has_a_declaration() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn invalid_requests_name_their_field() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
@@ -190,7 +190,7 @@ async fn invalid_requests_name_their_field() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn own_conversation_pages_by_count_and_size_with_edits() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
@@ -229,7 +229,7 @@ async fn own_conversation_pages_by_count_and_size_with_edits() {
     assert_eq!(counts, [2, 5]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn mute_and_close_stop_transient_and_private_messages() {
     let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
@@ -267,7 +267,7 @@ async fn mute_and_close_stop_transient_and_private_messages() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);

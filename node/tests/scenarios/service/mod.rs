@@ -129,7 +129,7 @@ fn membership(room: &RoomId, operation: RoomOperation, target: Option<&Principal
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn users_need_friendship_and_their_messages_need_no_lookup() {
     let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
@@ -146,7 +146,7 @@ async fn users_need_friendship_and_their_messages_need_no_lookup() {
     assert!(matches!(prepared, Some(Ok(Prepared::Store(draft))) if !draft.submission.vouched));
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     for has_policy in [false, true] {
         let (service, _node) = start_with(|config| config.accounts.strangers_may_write = has_policy).await;
@@ -174,7 +174,7 @@ async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
     let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
@@ -198,7 +198,7 @@ async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
         .unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn only_the_system_sends_system_messages() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;

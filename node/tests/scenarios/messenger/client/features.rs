@@ -90,7 +90,7 @@ fn texts(items: &[TimHistoryItem]) -> Vec<&str> {
     texts.map(Option::unwrap_or_default).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn streams_search_forwarding_and_invitations_work_against_a_node() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     CONFIG.clone_into(&mut cluster.extra);

@@ -109,7 +109,7 @@ impl Site {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn refused_connections_learn_the_limit_and_leave_half_of_the_node_to_logins() {
     let mut site = Site::start("connections_per_address_max = 2\n[limits]\nconnections_max = 8").await;
     let (first, _second) = (site.visitor(2).await, site.visitor(2).await);
@@ -124,7 +124,7 @@ async fn refused_connections_learn_the_limit_and_leave_half_of_the_node_to_login
     assert_eq!(site.visitor(2).await.put(1, b"again").await, 0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn signature_checks_and_events_slow_only_their_address() {
     let mut site = Site::start("requests_per_address_per_second = 20").await;
     let mut readers = Vec::new();
@@ -151,7 +151,7 @@ async fn signature_checks_and_events_slow_only_their_address() {
     site.slows_and_recovers(key, [2, 2], &mut [writer]).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn node_rate_is_shared_by_all_addresses_and_spares_ordinary_chat() {
     let mut site = Site::start("requests_per_node_per_second = 20").await;
     let key = "mailboxes.requests_per_node_per_second";

@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn draining_node_serves_mailbox_connections_until_it_closes_them_in_turn() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.settle_seconds = 3;
@@ -82,7 +82,7 @@ async fn tls_tunnel(cluster: &TestCluster) -> u16 {
     port
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn largest_entries_and_the_frame_limit_work_over_tls() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.client_tls = true;
@@ -124,7 +124,7 @@ async fn is_as_filled(cluster: &TestCluster, page: &TimMailbox) -> Visitor {
     visitor
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
     let mut source = TestCluster::start(1, &["d0", "d1"]).await;

@@ -66,7 +66,7 @@ async fn while_stalled<T>(
     tokio::join!(work, watch).0
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_stalled_cluster_of_a_contact_does_not_lock_the_device() {
     let net = Federation::start(&[1, 1]).await;
@@ -108,7 +108,7 @@ async fn other_url(net: &Federation) -> (String, JoinHandle<()>, Arc<TcpListener
     )
 }
 
-#[tokio::test(start_paused = true)]
+#[tim_macros::scenario]
 async fn deleting_an_account_deletes_the_mailboxes_that_respond() {
     let mut net = Federation::prepare(&[1]);
     net[ALPHA].extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
