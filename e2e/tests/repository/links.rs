@@ -46,7 +46,8 @@ fn relative_links_and_anchors_resolve() {
                 "" => page.clone(),
                 path => page.with_file_name(path),
             };
-            let has_anchor = |anchor: regex::Match<'_>| anchors(&target).contains(&anchor.as_str().to_owned());
+            let has_anchor =
+                |anchor: regex::Match<'_>| anchors(&target).contains(&anchor.as_str().to_owned());
             checked += 1;
             if !target.exists() || !found.get(2).is_none_or(has_anchor) {
                 broken.push(format!("{}: {}", page.display(), &found[0]));

@@ -129,6 +129,7 @@ mod operation {
 mod browser;
 mod client_examples;
 mod datacenters;
+mod model;
 mod service;
 mod test_cluster;
 

@@ -61,7 +61,12 @@ pub fn isolate(module: &str, function: &str, test: fn() -> LocalBoxFuture<'stati
     // nextest starts a process for each test itself.
     if std::env::var_os(ISOLATED).is_some() || std::env::var_os("NEXTEST").is_some() {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        return runtime.enable_all().start_paused(true).build().unwrap().block_on(test());
+        return runtime
+            .enable_all()
+            .start_paused(true)
+            .build()
+            .unwrap()
+            .block_on(test());
     }
     let path = format!("{module}::{function}");
     let (_binary, name) = path.split_once("::").unwrap();

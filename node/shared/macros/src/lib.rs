@@ -49,7 +49,9 @@ pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
 /// Declares a test of the node on virtual time. It calls `isolate` in `node/tests/support/virtual_time.rs`.
 #[proc_macro_attribute]
 pub fn scenario(_: TokenStream, function: TokenStream) -> TokenStream {
-    let ImplItemFn { attrs, sig, block, .. } = parse_macro_input!(function as ImplItemFn);
+    let ImplItemFn {
+        attrs, sig, block, ..
+    } = parse_macro_input!(function as ImplItemFn);
     let name = &sig.ident;
     quote! {
         #[test]

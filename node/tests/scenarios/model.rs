@@ -1,0 +1,162 @@
+//! Checks real nodes against a reference model of permissions, visibility and derived state, with generated histories.
+//!
+//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test, and
+//! `TIM_TEST_MODEL_SHRINK_RUNS` limits the runs that shrink a failure.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::print_stderr,
+    reason = "tests"
+)]
+
+mod action;
+mod calls;
+mod checker;
+mod coverage;
+mod driver;
+mod federation;
+mod frames;
+mod generator;
+mod hook;
+mod lists;
+mod mailboxes;
+mod partition;
+mod permissions;
+mod promises;
+mod reads;
+mod regressions;
+mod rows;
+mod rules;
+mod shrink;
+mod signals;
+mod state;
+mod subject;
+
+use action::{Policy, Step};
+use checker::Violation;
+use coverage::{CLUSTER_SEEDS, CUT_SEEDS, LINKED_SEEDS};
+use std::ops::Range;
+use subject::{Subject, Topology};
+
+/// How a history is run. Each run has new accounts and rooms.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Cluster,
+    DataCenters,
+    CutDataCenters,
+    Federation,
+}
+
+struct Runner {
+    subject: Subject,
+    mode: Mode,
+}
+
+impl Runner {
+    async fn start(mode: Mode, policy: Policy) -> Self {
+        let topology = match mode {
+            Mode::Cluster => Topology::Cluster,
+            Mode::DataCenters | Mode::CutDataCenters => Topology::DataCenters,
+            Mode::Federation => Topology::Federation,
+        };
+        Self {
+            subject: Box::pin(Subject::start(topology, policy)).await,
+            mode,
+        }
+    }
+
+    async fn run(&self, history: &[Step]) -> Result<(), Violation> {
+        match self.mode {
+            Mode::CutDataCenters => Box::pin(partition::run(&self.subject, history)).await,
+            Mode::Federation => Box::pin(federation::run(&self.subject, history)).await,
+            _ => Box::pin(checker::run(&self.subject, history)).await,
+        }
+    }
+}
+
+/// Returns the seeds of `TIM_TEST_MODEL_SEEDS`.
+fn chosen_seeds() -> Option<Range<u64>> {
+    let seeds = std::env::var("TIM_TEST_MODEL_SEEDS").ok()?;
+    let (from, to) = seeds.split_once("..").expect("TIM_TEST_MODEL_SEEDS is FROM..TO");
+    Some(from.parse().unwrap()..to.parse().unwrap())
+}
+
+fn seeds_or(default: &[u64]) -> Vec<u64> {
+    chosen_seeds().map_or_else(|| default.to_vec(), Vec::from_iter)
+}
+
+/// Runs the seeds of each policy on nodes of their own. Federated clusters have one configuration.
+async fn check_seeds(mode: Mode, seeds: Vec<u64>) {
+    let is_plain = |seed: &u64| mode == Mode::Federation || Policy::of(*seed) == Policy::Plain;
+    let (plain, strict): (Vec<_>, Vec<_>) = seeds.into_iter().partition(is_plain);
+    let mut failures = Vec::new();
+    for (policy, seeds) in [(Policy::Plain, plain), (Policy::Strict, strict)] {
+        if !seeds.is_empty() {
+            failures.extend(Box::pin(first_failure(mode, policy, seeds)).await);
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Reports every violation, and shrinks the first.
+async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<String> {
+    let runner = Runner::start(mode, policy).await;
+    let generate = match mode {
+        Mode::CutDataCenters => generator::history_with_wrong_clocks,
+        Mode::Federation => generator::federated_history,
+        _ => generator::history,
+    };
+    let mut first = None;
+    for seed in seeds {
+        let Err(violation) = runner.run(&generate(seed)).await else {
+            eprintln!("seed {seed} passed");
+            continue;
+        };
+        eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
+        first.get_or_insert((seed, violation));
+    }
+    let (seed, violation) = first?;
+    let run = async |history: &[Step]| runner.run(history).await;
+    let (history, Violation { rule, detail }) = shrink::shrink(generate(seed), violation, run).await;
+    Some(format!(
+        "seed {seed}, {policy:?}, shrunk: {rule}: {detail}\n{history:?}"
+    ))
+}
+
+#[tim_macros::scenario]
+async fn generated_histories_agree_with_the_model() {
+    check_seeds(Mode::Cluster, seeds_or(CLUSTER_SEEDS)).await;
+}
+
+#[tim_macros::scenario]
+async fn linked_data_centers_agree_with_the_model() {
+    check_seeds(Mode::DataCenters, seeds_or(LINKED_SEEDS)).await;
+}
+
+#[tim_macros::scenario]
+async fn cut_data_centers_converge() {
+    check_seeds(Mode::CutDataCenters, seeds_or(CUT_SEEDS)).await;
+}
+
+#[tim_macros::scenario]
+async fn federated_clusters_converge() {
+    check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
+}
+
+/// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_ten_thousand_histories() {
+    let Range { start, end } = chosen_seeds().unwrap_or(100..10_100);
+    for batch in start / 100..end.div_ceil(100) {
+        let mode = match batch % 20 {
+            0 => Mode::DataCenters,
+            5 => Mode::Federation,
+            10 => Mode::CutDataCenters,
+            _ => Mode::Cluster,
+        };
+        let seeds = start.max(batch * 100)..end.min((batch + 1) * 100);
+        check_seeds(mode, seeds.collect()).await;
+    }
+}

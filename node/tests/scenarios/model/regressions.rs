@@ -1,0 +1,251 @@
+//! Short histories that once failed, or that the default seeds need not reach.
+
+use crate::model::action::Action::{Api, As, Disconnect, Fault, LogIn, RegisterPush, Remember};
+use crate::model::action::Call::{
+    AddMember, DeleteAccount, DeleteMessage, DeleteRoom, IssueBot, Post, RemoveBot, Repost, Set, Silence,
+};
+use crate::model::action::Chat::{Direct, Room};
+use crate::model::action::Device::{Classic, Modern};
+use crate::model::action::Fault::{Cut, Heal, Skew};
+use crate::model::action::Request::{
+    AddFriend, Block, Burn, Clear, Download, Edit, Finish, Forget, Forward, Hide, In, MarkRead, MuteChat,
+    Pin, React, RemoveReaction, Revoke, Send, Start, Stream, Type,
+};
+use crate::model::action::Role::{Admin, Holder};
+use crate::model::action::RoomRequest::{
+    Ban, Configure, CreateLink, Describe, Follow, Join, Leave, Mute, Remove, RevokeLinks, SetManager,
+};
+use crate::model::action::Setting::{Closed, HistoryHidden};
+use crate::model::action::Text::Short;
+use crate::model::action::{Action, Policy, Step};
+use crate::model::generator::STEPS;
+use crate::model::{Mode, Runner};
+
+/// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
+const HISTORIES: [&[Action]; 10] = [
+    // An offline member gets no reaction to an erased message.
+    &[
+        Disconnect(2, Modern),
+        As(0, Modern, React(3)),
+        Api(Admin, DeleteMessage(3)),
+    ],
+    &[
+        Disconnect(1, Modern),
+        As(2, Modern, Send(Room(0), None)),
+        As(0, Modern, React(5)),
+        Api(Admin, DeleteAccount(2)),
+    ],
+    // A removed member gets neither the replaced text nor the new one.
+    &[
+        Disconnect(2, Modern),
+        As(1, Modern, Send(Room(0), None)),
+        As(0, Modern, In(0, Remove(2))),
+        As(1, Modern, Edit(5)),
+    ],
+    &[
+        Disconnect(2, Classic),
+        As(1, Modern, Send(Room(0), None)),
+        Api(Admin, DeleteRoom(0)),
+    ],
+    &[As(0, Modern, In(0, Remove(1))), As(1, Classic, Revoke(3))],
+    // With data centres, the second step of each pair is on the other side.
+    &[
+        Api(Admin, Silence(0, 1, true)),
+        As(0, Modern, In(0, Mute(1, false))),
+        Api(Admin, Set(0, Closed, true)),
+        As(0, Modern, In(0, Configure(Closed, false))),
+    ],
+    &[
+        As(0, Modern, In(0, Configure(HistoryHidden, true))),
+        Api(Admin, AddMember(0, 3)),
+        As(3, Modern, Edit(3)),
+        As(1, Modern, Edit(3)),
+    ],
+    // If all are muted, the successor's mute ends, also in the data centre that did not choose it.
+    &[
+        As(0, Modern, In(0, Mute(1, true))),
+        As(0, Modern, In(0, Mute(2, true))),
+        Api(Admin, DeleteAccount(0)),
+        As(1, Modern, Send(Room(0), None)),
+    ],
+    // Pieces follow the members, and a writer that is muted midway stores nothing. A repeat on the other side stores nothing either.
+    &[
+        As(1, Classic, Start(Room(0), 7)),
+        As(0, Modern, In(0, Remove(2))),
+        Api(Admin, AddMember(0, 3)),
+        As(1, Classic, Finish(Room(0))),
+        As(1, Modern, Start(Room(0), 10)),
+        As(0, Classic, In(0, Mute(1, true))),
+        As(1, Modern, Finish(Room(0))),
+        Api(Admin, Post(3, Room(0))),
+        Api(Admin, Repost(3, 11)),
+    ],
+    // A file, a bot's credential and its revocation are used on the other side.
+    &[
+        As(2, Classic, Forward(3, Direct(2, 2))),
+        Api(Admin, IssueBot(2)),
+        Api(Holder(5), Post(2, Room(0))),
+        Api(Admin, RemoveBot(2)),
+        Api(Holder(5), Post(2, Room(0))),
+        As(2, Modern, Download(4)),
+    ],
+];
+
+/// These begin in the same way, and do not depend on replication.
+const LOCAL_HISTORIES: [&[Action]; 7] = [
+    // A private message needs two members, and its recipient can burn it once, also after leaving.
+    &[
+        As(1, Classic, Send(Direct(1, 3), Some(0))),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(0, Classic, In(0, Remove(2))),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(2, Classic, Burn(5)),
+        As(2, Classic, Burn(5)),
+    ],
+    // A friend's block is silent, hides receipts, and stops what is addressed to the blocker.
+    &[
+        As(1, Modern, Type(Direct(1, 2))),
+        As(1, Classic, AddFriend(2, Short)),
+        As(2, Classic, AddFriend(1, Short)),
+        As(1, Modern, Send(Direct(1, 2), None)),
+        As(1, Modern, Type(Direct(1, 2))),
+        As(2, Classic, Block(1)),
+        As(2, Classic, MarkRead(7)),
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(1, Classic, Stream(Direct(1, 2), Some(0))),
+        As(1, Classic, Send(Room(0), None)),
+    ],
+    // A blocker can join the room of the account that it has blocked. A muted conversation wakes no device.
+    &[
+        As(3, Classic, Block(1)),
+        As(3, Classic, In(1, Join(Short))),
+        As(1, Classic, In(1, Describe(true))),
+        As(3, Modern, Type(Room(1))),
+        As(2, Modern, MarkRead(3)),
+        RegisterPush(1),
+        RegisterPush(2),
+        As(2, Classic, MuteChat(3, true)),
+        As(0, Classic, Send(Room(0), None)),
+    ],
+    // Message 7 mentions user 2, and wakes it despite the mute. The next message does not.
+    &[
+        RegisterPush(2),
+        As(2, Classic, MuteChat(3, true)),
+        As(0, Classic, Send(Room(0), None)),
+        As(0, Classic, Send(Room(0), None)),
+        As(0, Classic, Send(Room(0), None)),
+    ],
+    // A leader removes a banned member's reaction once. The repeat stores nothing.
+    &[
+        As(2, Modern, React(3)),
+        As(0, Classic, In(0, Ban(2))),
+        As(0, Classic, RemoveReaction(3, 2)),
+        As(0, Modern, RemoveReaction(3, 2)),
+    ],
+    // A cleared message reaches its user by no path, and a copy of its file outlasts it.
+    &[
+        Disconnect(2, Modern),
+        As(0, Modern, Pin(3, true)),
+        As(1, Modern, Send(Room(0), None)),
+        As(1, Modern, Edit(6)),
+        As(0, Modern, React(3)),
+        As(2, Classic, Download(3)),
+        As(2, Classic, Forward(6, Direct(2, 2))),
+        As(2, Classic, Clear(6)),
+        As(2, Classic, Forward(3, Direct(2, 2))),
+        As(1, Modern, Revoke(6)),
+        As(2, Modern, Download(10)),
+    ],
+    // Succession: a manager comes before an older member, and an unmuted member before a muted one.
+    &[
+        Api(Admin, AddMember(0, 3)),
+        As(0, Modern, In(0, SetManager(Some(2)))),
+        Api(Admin, DeleteAccount(0)),
+        As(2, Modern, In(0, Mute(1, true))),
+        Api(Admin, DeleteAccount(2)),
+    ],
+];
+
+async fn check_histories(mode: Mode, histories: &[&[Action]]) {
+    let runner = Runner::start(mode, Policy::Plain).await;
+    let start = [
+        Api(Admin, AddMember(0, 1)),
+        Api(Admin, AddMember(0, 2)),
+        As(1, Modern, Send(Room(0), None)),
+    ];
+    let mut violations = Vec::new();
+    for actions in histories {
+        let history: Vec<Step> = (1..).zip(start.iter().chain(*actions).copied()).collect();
+        violations.extend(
+            runner
+                .run(&history)
+                .await
+                .err()
+                .map(|violation| (actions, violation)),
+        );
+    }
+    assert!(violations.is_empty(), "{violations:?}");
+}
+
+#[tim_macros::scenario]
+async fn known_histories_hold_in_a_cluster() {
+    check_histories(Mode::Cluster, &[&HISTORIES[..], &LOCAL_HISTORIES].concat()).await;
+}
+
+#[tim_macros::scenario]
+async fn known_histories_hold_across_data_centers() {
+    check_histories(Mode::DataCenters, &HISTORIES).await;
+}
+
+/// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.
+#[tim_macros::scenario]
+async fn revocations_hold_after_a_cut() {
+    let before = [
+        Api(Admin, AddMember(0, 1)),
+        As(0, Modern, In(0, CreateLink)),
+        As(1, Modern, Send(Room(0), None)),
+        Api(Admin, IssueBot(1)),
+        Remember(1),
+        As(1, Modern, React(3)),
+    ];
+    let during = [
+        Fault(Skew(1, 86_400)),
+        Api(Admin, RemoveBot(1)),
+        Api(Holder(4), Post(1, Room(0))),
+        As(1, Classic, Forget),
+        LogIn(5),
+        As(0, Classic, In(0, RevokeLinks)),
+        As(2, Modern, In(0, Follow(2))),
+        As(0, Modern, In(0, Configure(Closed, false))),
+        As(0, Classic, Pin(3, true)),
+        As(0, Modern, Pin(33, true)),
+        As(0, Modern, RemoveReaction(3, 1)),
+        As(1, Classic, Clear(3)),
+        As(1, Modern, Hide(Room(0))),
+        As(0, Classic, In(0, Ban(2))),
+    ];
+    let history: Vec<Step> = (1..).zip(before).chain((STEPS / 2 + 1..).zip(during)).collect();
+    let runner = Runner::start(Mode::CutDataCenters, Policy::Plain).await;
+    runner.run(&history).await.unwrap();
+}
+
+/// User 1 is its cluster's only member, and revokes its message around its departure.
+#[tim_macros::scenario]
+async fn former_members_erasure_reaches_all_clusters() {
+    let (cut, revoke) = ([Fault(Cut(0, 1)), Fault(Cut(1, 2))], As(1, Modern, Revoke(1)));
+    let (remove, ban) = (As(0, Modern, In(0, Remove(1))), As(0, Modern, In(0, Ban(1))));
+    let (edit, leave) = (As(1, Modern, Edit(1)), As(1, Modern, In(0, Leave)));
+    let histories: [&[Action]; 3] = [
+        &[cut[0], cut[1], remove, edit, revoke],
+        &[cut[0], cut[1], leave, revoke],
+        // The edit is refused, and the revocation depends on it.
+        &[cut[0], cut[1], ban, edit, Fault(Heal), revoke],
+    ];
+    let runner = Runner::start(Mode::Federation, Policy::Plain).await;
+    for actions in histories {
+        let start = [As(1, Modern, Send(Room(0), None)), Fault(Heal)];
+        let history: Vec<Step> = (1..).zip(start.iter().chain(actions).copied()).collect();
+        let result = runner.run(&history).await;
+        assert!(result.is_ok(), "{actions:?}: {result:?}");
+    }
+}

@@ -1,0 +1,244 @@
+//! Writing, changing and reading messages.
+
+use super::Denial::{self, Code, NoSuchMessage, Refused, Skipped};
+use super::{Ruling, only_if, require};
+use crate::model::action::{Chat, Device, Marker, Request, RoomNumber, User, has_file};
+use crate::model::state::{Message, Model, Stream};
+
+impl Model {
+    /// Stores a message without checking the permission.
+    pub(super) fn append(
+        &mut self,
+        id: Marker,
+        author: User,
+        (chat, within): (Chat, Option<RoomNumber>),
+    ) -> &mut Message {
+        let witnesses = self.participants(chat);
+        self.store(id, author, witnesses.clone());
+        self.sent.insert(id, (chat, within));
+        let message = Message {
+            id,
+            chat,
+            within,
+            author,
+            witnesses,
+            text: id,
+            reactions: [].into(),
+            quote: self.quoted(id, chat),
+            file: None,
+            is_incomplete: false,
+        };
+        self.messages.entry(id).or_insert(message)
+    }
+
+    pub(super) fn send(
+        &mut self,
+        marker: Marker,
+        user: User,
+        (chat, within): (Chat, Option<RoomNumber>),
+    ) -> Ruling {
+        self.may_write(user, chat, within)?;
+        self.append(marker, user, (chat, within)).file = has_file(marker, within).then_some(marker);
+        Ok(())
+    }
+
+    /// The copy outlasts the original.
+    pub(super) fn forward(&mut self, marker: Marker, user: User, target: Marker, chat: Chat) -> Ruling {
+        only_if(matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some())?;
+        let file = self.file_of(user, target)?;
+        self.may_write(user, chat, None)?;
+        self.append(marker, user, (chat, None)).file = Some(file);
+        Ok(())
+    }
+
+    pub(super) fn start_stream(
+        &mut self,
+        marker: Marker,
+        writer: (User, Device),
+        chat: Chat,
+        id: Marker,
+    ) -> Ruling {
+        only_if(self.stream.is_none() && id > marker && !self.hook_refuses(id))?;
+        self.may_write(writer.0, chat, None)?;
+        let quote = self.quoted(marker, chat);
+        self.stream = Some(Stream {
+            id,
+            writer,
+            chat,
+            quote,
+        });
+        Ok(())
+    }
+
+    pub(super) fn end_stream(&mut self, marker: Marker, writer: (User, Device), request: Request) -> Ruling {
+        let stream = self
+            .stream
+            .take_if(|stream| (stream.id, stream.writer) == (marker, writer));
+        let is_incomplete = matches!(request, Request::Abandon(_));
+        let stream = stream.ok_or(if is_incomplete { Skipped } else { Refused })?;
+        let message = self.append(marker, writer.0, (stream.chat, None));
+        (message.quote, message.is_incomplete) = (stream.quote, is_incomplete);
+        Ok(())
+    }
+
+    pub(super) fn may_read(&self, user: User, chat: Chat) -> Ruling {
+        only_if(matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some())?;
+        require(self.participants(chat).contains(&user))
+    }
+
+    pub(super) fn file_of(&self, user: User, target: Marker) -> Result<Marker, Denial> {
+        self.place_of(user, target)?;
+        let message = self
+            .messages
+            .get(&target)
+            .filter(|message| self.can_read(user, message));
+        message.and_then(|message| message.file).ok_or(Refused)
+    }
+
+    pub(super) fn may_write(&self, user: User, chat: Chat, within: Option<RoomNumber>) -> Ruling {
+        if let Chat::Room(room) = chat {
+            return require(self.rooms[room].may_speak(user));
+        }
+        let peer = chat.peer_of(user).ok_or(Skipped)?;
+        match within.map(|room| &self.rooms[room]) {
+            Some(room) if !room.may_speak(user) || !room.members.contains(&peer) => Err(Code(4105)),
+            Some(_) if self.blocks(peer, user) => Err(Code(4110)),
+            Some(_) => Ok(()),
+            None => require(peer == user || self.are_friends(user, peer)),
+        }
+    }
+
+    /// A user can name the messages of rooms, and those of its own direct conversations with accounts that exist.
+    fn place_of(&self, user: User, target: Marker) -> Result<(Chat, Option<RoomNumber>), Denial> {
+        let (chat, within) = *self.sent.get(&target).ok_or(Skipped)?;
+        only_if(
+            matches!(chat, Chat::Room(_))
+                || chat
+                    .peer_of(user)
+                    .is_some_and(|peer| !self.deleted.contains(&peer)),
+        )?;
+        Ok((chat, within))
+    }
+
+    pub(super) fn annotate(
+        &mut self,
+        marker: Marker,
+        user: User,
+        request: Request,
+        target: Marker,
+    ) -> Ruling {
+        let (chat, within) = self.place_of(user, target)?;
+        self.may_write(user, chat, within)?;
+        let message = self
+            .messages
+            .get(&target)
+            .filter(|message| self.has_access(user, message));
+        let mut message = message.ok_or(NoSuchMessage)?.clone();
+        let mut recipients = self.participants(chat);
+        let replaced = if request == Request::Edit(target) {
+            require(message.author == user)?;
+            recipients.retain(|recipient| self.has_access(*recipient, &message));
+            Some(std::mem::replace(&mut message.text, marker))
+        } else {
+            message.reactions.insert(user, marker)
+        };
+        self.texts.retain(|marker, _| Some(*marker) != replaced);
+        self.store(marker, user, recipients);
+        self.messages.insert(target, message);
+        Ok(())
+    }
+
+    /// An author can always revoke its message.
+    pub(super) fn may_erase(&self, user: User, request: Request, target: Marker) -> Ruling {
+        let (chat, _) = self.place_of(user, target)?;
+        only_if(!self.has_ended(chat))?;
+        let message = self.messages.get(&target).ok_or(Refused)?;
+        let author = message.author;
+        match (request, chat) {
+            (Request::Burn(_), Chat::Room(_)) => Err(Skipped),
+            (Request::Burn(_), _) => {
+                let is_welcome = message.within.is_some() && !self.blocks(author, user);
+                require(
+                    chat.peer_of(user) == Some(author)
+                        && (author == user || is_welcome || self.are_friends(user, author)),
+                )
+            }
+            _ if author == user => Ok(()),
+            (_, Chat::Room(room)) => {
+                let room = &self.rooms[room];
+                require(room.members.contains(&user) && room.rank(user) > room.rank(author))
+            }
+            (_, Chat::Direct(..)) => Err(Refused),
+        }
+    }
+
+    /// Leaders moderate reactions also while they cannot write.
+    pub(super) fn remove_reaction(&mut self, user: User, target: Marker, author: User) -> Ruling {
+        let (Chat::Room(room), _) = self.place_of(user, target)? else {
+            return Err(Skipped);
+        };
+        only_if(!self.deleted.contains(&author))?;
+        let room = &self.rooms[room];
+        require(room.is_led_by(user) && (author == user || room.rank(user) > room.rank(author)))?;
+        let message = self.messages.get_mut(&target).ok_or(NoSuchMessage)?;
+        let removed = message.reactions.remove(&author);
+        self.texts.retain(|marker, _| Some(*marker) != removed);
+        Ok(())
+    }
+
+    /// Unpinning needs no message.
+    pub(super) fn pin(&mut self, user: User, target: Marker, on: bool) -> Ruling {
+        match self.place_of(user, target)?.0 {
+            Chat::Room(room) => require(self.rooms[room].is_led_by(user))?,
+            chat => self.may_write(user, chat, None)?,
+        }
+        if on {
+            let message = self
+                .messages
+                .get(&target)
+                .filter(|message| self.can_read(user, message));
+            self.pins.insert(message.ok_or(NoSuchMessage)?.id);
+        } else {
+            self.pins.remove(&target);
+        }
+        Ok(())
+    }
+
+    pub(super) fn hide(&mut self, marker: Marker, user: User, chat: Chat) -> Ruling {
+        only_if(matches!(chat, Chat::Room(_)) || self.sent.values().any(|place| place.0 == chat))?;
+        only_if(self.participants(chat).is_disjoint(&self.deleted))?;
+        self.may_read(user, chat)?;
+        self.hidden.insert((user, chat), marker);
+        Ok(())
+    }
+
+    /// The user also stops being a recipient of the messages' edits and reactions so far.
+    fn clear(&mut self, user: User, chat: Chat, target: Marker) {
+        let position = self.cleared.entry((user, chat)).or_default();
+        *position = target.max(*position);
+        let messages = self
+            .messages
+            .range(..=target)
+            .filter(|(_, message)| message.chat == chat);
+        for marker in messages.flat_map(|(_, message)| message.markers()) {
+            self.texts
+                .entry(marker)
+                .and_modify(|text| _ = text.recipients.remove(&user));
+        }
+    }
+
+    pub(super) fn set_own_state(&mut self, user: User, request: Request, target: Marker) -> Ruling {
+        let (chat, _) = self.place_of(user, target)?;
+        require(self.participants(chat).contains(&user))?;
+        match request {
+            Request::MuteChat(_, true) => _ = self.muted_chats.insert((user, chat)),
+            Request::MuteChat(_, false) => _ = self.muted_chats.remove(&(user, chat)),
+            Request::Clear(_) => self.clear(user, chat, target),
+            _ => {
+                let position = self.read.entry((user, chat)).or_default();
+                *position = target.max(*position);
+            }
+        }
+        Ok(())
+    }
+}

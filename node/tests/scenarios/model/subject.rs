@@ -1,0 +1,174 @@
+//! The real nodes that histories run on.
+
+use crate::model::action::{CLUSTERS, Policy, Role};
+use crate::model::hook;
+use crate::support::administered::make_token;
+use crate::support::databases::Databases;
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::federation::Federation;
+use crate::support::receiver::Receiver;
+use crate::support::{TestCluster, http};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use tim_test_support::push::PushReceiver;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Topology {
+    /// Two nodes that share two databases.
+    Cluster,
+    /// Two data centres of one node.
+    DataCenters,
+    /// [`CLUSTERS`] federated clusters of one node.
+    Federation,
+}
+
+/// One node. Without federation, a user's classic device connects to the first, and its modern device to the second.
+pub(crate) struct Site {
+    pub(crate) client_port: u16,
+    admin_port: u16,
+    pub(crate) databases: Databases,
+    clock_step: Arc<AtomicI64>,
+}
+
+pub(crate) struct Subject {
+    pub(crate) policy: Policy,
+    pub(crate) sites: Vec<Site>,
+    pub(crate) webhooks: Receiver,
+    pub(crate) push: PushReceiver,
+    pub(crate) deployment: Option<Deployment>,
+    pub(crate) federation: Option<Federation>,
+    tokens: BTreeMap<Role, String>,
+    _cluster: Option<TestCluster>,
+}
+
+impl Subject {
+    pub(crate) async fn start(topology: Topology, policy: Policy) -> Self {
+        let (nodes, databases, count) = match topology {
+            Topology::Cluster => (2, &["d0", "d1"][..], 1),
+            Topology::DataCenters => (1, &["d0"][..], 2),
+            Topology::Federation => (1, &["d0"][..], CLUSTERS),
+        };
+        let mut clusters: Vec<_> = (0..count)
+            .map(|_| TestCluster::prepare(nodes, databases).with_attachments(""))
+            .collect();
+        let (tokens, webhooks) = (
+            ["read", "operate", "admin"].map(|role| make_token(role, role)),
+            Receiver::start().await,
+        );
+        let push = PushReceiver::start().await.unwrap();
+        let providers = push.config();
+        let (web_push, _) = providers.split_once("[push.apns]").unwrap();
+        for cluster in &mut clusters {
+            let secret = cluster.directory.path().join("storage.key");
+            if topology != Topology::Federation {
+                cluster.extra = configuration(policy, webhooks.port, &secret).await + web_push;
+            }
+            cluster.extra.extend(
+                tokens
+                    .iter()
+                    .map(|(_, lines)| lines.replace("[[tokens", "[[admin.tokens")),
+            );
+        }
+        let (mut deployment, mut federation, mut cluster, mut sites) = (None, None, None, Vec::new());
+        if topology == Topology::Cluster {
+            let cluster = cluster.insert(clusters.remove(0));
+            cluster.run_all().await;
+            sites.extend([site(cluster, 0).await, site(cluster, 1).await]);
+        } else if topology == Topology::Federation {
+            let federation = federation.insert(Federation::default());
+            clusters
+                .into_iter()
+                .for_each(|cluster| _ = federation.adopt(cluster));
+            federation.run_all().await;
+            for index in 0..CLUSTERS {
+                sites.push(site(&federation[index], 0).await);
+            }
+        } else {
+            let deployment = deployment.insert(Deployment::default());
+            clusters
+                .into_iter()
+                .for_each(|cluster| _ = deployment.adopt(cluster));
+            deployment.run_all().await;
+            sites.extend([site(&deployment[EAST], 0).await, site(&deployment[WEST], 0).await]);
+        }
+        let roles = [Role::Read, Role::Operate, Role::Admin].into_iter();
+        Self {
+            policy,
+            sites,
+            webhooks,
+            push,
+            deployment,
+            federation,
+            tokens: roles.zip(tokens.map(|(token, _)| token)).collect(),
+            _cluster: cluster,
+        }
+    }
+
+    /// Sets one site's wall clock ahead, and corrects the others.
+    pub(crate) fn skew(&self, site: usize, seconds: i64) {
+        for (index, one) in self.sites.iter().enumerate() {
+            one.clock_step
+                .store(if index == site { seconds } else { 0 }, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn token(&self, role: Role) -> &str {
+        &self.tokens[&role]
+    }
+
+    /// Returns the status and the body of the admin API's response. A string is sent as it is.
+    pub(crate) async fn call(
+        &self,
+        site: usize,
+        token: &str,
+        (method, path): (&str, &str),
+        body: Value,
+    ) -> (u16, Value) {
+        let body = match body {
+            Value::Null => String::new(),
+            Value::String(text) => text,
+            _ => body.to_string(),
+        };
+        let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
+        let (port, headers) = (self.sites[site].admin_port, [("Authorization", bearer.as_str())]);
+        let (status, body) = http::request_with(port, (method, &path), &headers, body.as_bytes())
+            .await
+            .unwrap();
+        (status, serde_json::from_slice(&body).unwrap_or_default())
+    }
+
+    pub(crate) async fn get(&self, site: usize, path: &str) -> (u16, Value) {
+        self.call(site, self.token(Role::Admin), ("GET", path), Value::Null)
+            .await
+    }
+}
+
+async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
+    let strict = match policy {
+        Policy::Plain => String::new(),
+        Policy::Strict => format!(
+            "[rooms]\ninvitations_need_consent = true\n[send_hook]\nurl = \"http://127.0.0.1:{}/\"\nsecret_file = {secret:?}\n",
+            hook::start().await
+        ),
+    };
+    format!(
+        "[accounts.deletion]\nsettle_seconds = 1\n[sessions]\nper_account_max = 10\n[search]\nrequests_per_minute = 0\n\
+         [streamed_messages]\nidle_timeout_seconds = 600\n{strict}\
+         [webhooks]\nurl = \"http://127.0.0.1:{webhooks}/hook\"\nsecret_file = {secret:?}\ninclude_content = true\n\
+         events = [\"message.sent\", \"message.edited\", \"message.reacted\", \"message.deleted\"]\n\
+         [push]\ndelay_millis = 50\ninterval_seconds = 1\n"
+    )
+}
+
+async fn site(cluster: &TestCluster, node: usize) -> Site {
+    let node = &cluster.nodes[node];
+    Site {
+        client_port: node.client_port,
+        admin_port: node.admin_port,
+        clock_step: Arc::clone(&node.clock_step),
+        databases: Databases::of(cluster).await,
+    }
+}
