@@ -1,8 +1,11 @@
 //! What users, administrators and operators do with real nodes. One binary, because the shared support takes long to build.
 //!
 //! ```text
-//! cargo test -p tim-node --test scenarios conversations::rooms    # filter by name
+//! cargo test --test scenarios conversations::rooms    # filter by name
 //! ```
+
+// Virtual time needs Linux.
+#![cfg(target_os = "linux")]
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -3,7 +3,7 @@
 use super::PATIENCE;
 use super::in_process::{InProcess, Order};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::{Id, WaitPidFlag, waitid};
+use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 use std::process::Child;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Running {
             Order::Resume => kill(pid, Signal::SIGCONT).unwrap(),
             Order::Pause => {
                 kill(pid, Signal::SIGSTOP).unwrap();
-                waitid(Id::Pid(pid), WaitPidFlag::WSTOPPED).unwrap();
+                waitpid(pid, Some(WaitPidFlag::WUNTRACED)).unwrap();
             }
         }
     }
