@@ -132,7 +132,7 @@ impl Chat {
             let nodes: Vec<String> = side.iter().map(|(client, _)| client.node().to_owned()).collect();
             for (index, (client, events)) in side.into_iter().enumerate() {
                 let log = Arc::new(Mutex::new(Log::default()));
-                let habits = person::Habits {
+                let habits = person::UserSettings {
                     partner: nodes[1 - index].clone(),
                     interval: plan.interval,
                     phases: phases.clone(),

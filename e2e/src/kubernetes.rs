@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! e2e/kubernetes/run ──▶ builds images, brings the test cluster up ──▶ the test binary, inside the cluster's network
-//!                                                                          Surroundings ─▶ Sandbox ─▶ Chat, …
+//!                                                                          TestCluster ─▶ Sandbox ─▶ Chat, …
 //! ```
 
 pub mod audit;
@@ -14,14 +14,14 @@ pub mod progress;
 pub mod reachability;
 pub mod sandbox;
 pub mod signals;
-pub mod surroundings;
+pub mod test_cluster;
 pub mod tim_cluster;
 pub mod wait;
 
 use std::path::{Path, PathBuf};
 
 pub use sandbox::Sandbox;
-pub use surroundings::Surroundings;
+pub use test_cluster::TestCluster;
 
 /// Returns the repository's root directory.
 pub fn repository_root() -> PathBuf {

@@ -1,6 +1,6 @@
 //! The admin port: health, readiness, status, metrics, drain and the admin APIs.
 
-use crate::drain::Asked;
+use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::status::{Status, causes};
 use axum::extract::{Query, State};
@@ -11,13 +11,13 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
-use tim_node_runtime::board::Board;
+use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::listener::Arrival;
 
 /// The routes' state. The node is set once it has been built; health and readiness respond before that.
 #[derive(Clone)]
 pub(crate) struct Probes {
-    pub(crate) board: Arc<Board>,
+    pub(crate) health: Arc<HealthRegistry>,
     pub(crate) node: Arc<OnceLock<Arc<Layers>>>,
     pub(crate) metrics: Arc<dyn Fn() -> String + Send + Sync>,
 }
@@ -96,8 +96,8 @@ async fn page(State(state): State<Probes>) -> Response {
 
 async fn ready(State(state): State<Probes>) -> Response {
     let body = Readiness {
-        ready: state.node.get().is_some() && state.board.is_ready(),
-        causes: causes(&state.board),
+        ready: state.node.get().is_some() && state.health.is_ready(),
+        causes: causes(&state.health),
     };
     let code = if body.ready {
         StatusCode::OK
@@ -115,7 +115,7 @@ async fn status(State(state): State<Probes>) -> Response {
             StatusCode::SERVICE_UNAVAILABLE,
             Json(Readiness {
                 ready: false,
-                causes: causes(&state.board),
+                causes: causes(&state.health),
             }),
         )
             .into_response(),
@@ -148,7 +148,7 @@ async fn drain(
         })
         .into_response();
     };
-    let asked = Asked {
+    let asked = DrainRequest {
         drain_id: query.id,
         limit: query.limit_seconds.map(std::time::Duration::from_secs),
         leave_control_group: false,

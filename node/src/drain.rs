@@ -11,8 +11,8 @@ use tim_cluster::control::ControlGroup;
 use tim_cluster::membership::{MemberState, Membership};
 use tim_core::drain::{Config, Drain, Effect, Event, Phase};
 use tim_core::id::SessionId;
-use tim_node_runtime::board::{Effect as BoardEffect, Place};
 use tim_node_runtime::engine::Input;
+use tim_node_runtime::health::{Component, Effect as HealthEffect};
 use tim_node_runtime::session::{CloseReason, Input as SessionInput, SessionTable};
 use tim_node_runtime::{Runtime, clock};
 use tim_node_service::Service;
@@ -56,7 +56,7 @@ impl Progress {
 
 /// A drain request.
 #[derive(Debug, Clone)]
-pub(crate) struct Asked {
+pub(crate) struct DrainRequest {
     /// Valid for one run of the node. A different ID starts a new drain.
     pub(crate) drain_id: String,
     /// Overall timeout; `None` for the configured one.
@@ -71,7 +71,7 @@ pub(crate) struct Asked {
 }
 
 enum DrainInput {
-    Ask(Asked, oneshot::Sender<()>),
+    Ask(DrainRequest, oneshot::Sender<()>),
     Undrain(oneshot::Sender<()>),
     Event(Event),
     LeadershipHandedOver,
@@ -116,7 +116,7 @@ impl DrainControl {
     }
 
     /// Starts or renews a drain.
-    pub(crate) async fn ask(&self, asked: Asked) -> Progress {
+    pub(crate) async fn ask(&self, asked: DrainRequest) -> Progress {
         let (done, taken) = oneshot::channel();
         if self.inputs.send(DrainInput::Ask(asked, done)).await.is_ok() {
             let _ = taken.await;
@@ -166,13 +166,13 @@ struct Shell {
     sender: mpsc::Sender<DrainInput>,
     /// The announcement of this node's state that is in progress. The next one waits for it.
     telling: Option<JoinHandle<()>>,
-    asked: Asked,
+    asked: DrainRequest,
     progress: Progress,
 }
 
 /// Runs until the process ends.
 pub(crate) async fn run(parts: Arc<Parts>, mut inputs: DrainInputs) {
-    let asked = Asked {
+    let asked = DrainRequest {
         drain_id: String::new(),
         limit: None,
         leave_control_group: false,
@@ -206,7 +206,7 @@ pub(crate) async fn run(parts: Arc<Parts>, mut inputs: DrainInputs) {
     }
 }
 
-fn config(parts: &Parts, asked: &Asked) -> Config {
+fn config(parts: &Parts, asked: &DrainRequest) -> Config {
     let settings = &parts.runtime.config.drain;
     let limit = asked
         .limit
@@ -246,7 +246,7 @@ impl Shell {
         }
     }
 
-    fn begin(&mut self, asked: &Asked) {
+    fn begin(&mut self, asked: &DrainRequest) {
         let config = config(&self.parts, asked);
         if self.machine.phase() == Phase::Serving {
             self.machine = Drain::new(config);
@@ -308,8 +308,8 @@ impl Shell {
             let report = Report::new(&causes::DRAINING, "drain requested");
             parts
                 .runtime
-                .board
-                .raise(Place::Drain, BoardEffect::NotReady, report);
+                .health
+                .raise(Component::Drain, HealthEffect::NotReady, report);
             // The last node of a cluster can store them only while it is in the view.
             parts.service.until_streams_have_ended().await;
             let _ = parts.membership.set_state(MemberState::Draining).await;
@@ -328,7 +328,7 @@ impl Shell {
                 parts.control.stay();
                 let _ = parts.membership.set_state(MemberState::Serving).await;
                 parts.runtime.takes_logins.store(true, Ordering::Relaxed);
-                parts.runtime.board.clear(&Place::Drain);
+                parts.runtime.health.clear(&Component::Drain);
             }),
             Effect::HandOver => {
                 let leave = self.asked.leave_control_group;

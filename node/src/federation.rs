@@ -5,7 +5,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::AccountIds;
 use tim_node_network::Network;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tim_proto::control::v1::FederationStatus;
 
 const RETRY: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ async fn has_address_like_account(node: &Layers) -> bool {
     loop {
         match Box::pin(node.databases.has_address_like_account()).await {
             Ok(exists) => return exists,
-            Err(report) => node.board.raise(Place::Start, Effect::NotReady, report),
+            Err(report) => node.health.raise(Component::Start, Effect::NotReady, report),
         }
         tokio::time::sleep(RETRY).await;
     }

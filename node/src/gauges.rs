@@ -156,7 +156,7 @@ fn reachable(node: &Layers) -> Readings {
     databases
         .into_iter()
         .map(|name| {
-            let well = u64::from(node.databases.trouble_at(&name).is_none());
+            let well = u64::from(node.databases.error_at(&name).is_none());
             (
                 well,
                 vec![attribute(&names::DATABASE_NAME, name.as_str().to_owned())],

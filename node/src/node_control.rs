@@ -3,7 +3,7 @@
 mod backups;
 mod repartitions;
 
-use crate::drain::Asked;
+use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::status::Status as NodeStatus;
 use std::sync::Arc;
@@ -161,7 +161,7 @@ impl NodeControl for Control {
         let left_ms = request.deadline_ms.saturating_sub(clock::wall_ms());
         let limit =
             (request.deadline_ms > 0).then(|| Duration::from_millis(u64::try_from(left_ms).unwrap_or(0)));
-        let asked = Asked {
+        let asked = DrainRequest {
             drain_id: request.drain_id,
             limit,
             leave_control_group: request.leave_control_group,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, storage::DATABASE_IN_USE};
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 
 /// Longest wait for the bootstrap record to be copied.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -65,8 +65,8 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
         }
         let in_use = close_removed(&node, &config).await;
         node.databases.clear_stale_errors();
-        node.board.observe(
-            Place::Configuration,
+        node.health.observe(
+            Component::Configuration,
             Effect::Told,
             invalid.clone().or(unusable).or(in_use),
         );

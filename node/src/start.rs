@@ -15,7 +15,7 @@ pub use derived::telemetry_settings;
 pub(crate) use derived::{guessed_map, id_scheme};
 
 use crate::admin_port::{self, Probes};
-use crate::drain::Asked;
+use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::overview::Collector;
 use crate::reload::{self, ConfigSource};
@@ -28,8 +28,8 @@ use tim_config::NodeConfig;
 use tim_environment::clock::{self, Clock};
 use tim_environment::transport::{self, Transport};
 use tim_node_admin::{Access, AdminState, server_api};
-use tim_node_runtime::board::{Board, Effect, Place};
 use tim_node_runtime::datacenters::Phase;
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::listener;
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_service::Service;
@@ -124,12 +124,12 @@ async fn serve(
     ready: watch::Sender<Option<Arc<Service>>>,
 ) -> anyhow::Result<()> {
     let mut supervisor = Supervisor::default();
-    let board = starting();
-    supervisor.run("start", warn_of_a_long_start(Arc::clone(&board)));
+    let health = starting();
+    supervisor.run("start", warn_of_a_long_start(Arc::clone(&health)));
     let shown: Arc<OnceLock<Arc<Layers>>> = Arc::default();
-    let access = administrators(&config, &board, &mut supervisor);
+    let access = administrators(&config, &health, &mut supervisor);
     let tls = listener::ListenersTls::new(&config.listeners);
-    let admin_door = listener::Door {
+    let admin_door = listener::ListenerOptions {
         proxies: listener::Proxies::of(&config.listeners, tim_config::ListenerName::Admin),
         tls: shown_by(&tls.admin),
         limited_by: None,
@@ -140,7 +140,7 @@ async fn serve(
         access,
     };
     let probes = Probes {
-        board: Arc::clone(&board),
+        health: Arc::clone(&health),
         node: Arc::clone(&shown),
         metrics: environment.metrics,
     };
@@ -159,14 +159,14 @@ async fn serve(
         listening: sockets.listening,
     };
     let node = tokio::select! {
-        built = Box::pin(build::build(config, parts, Arc::clone(&board), (&tls, &mut supervisor))) => built?,
+        built = Box::pin(build::build(config, parts, Arc::clone(&health), (&tls, &mut supervisor))) => built?,
         _ = shutdown.recv() => return Ok(()),
     };
     let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
     let _ = apis.service.set(Arc::clone(&node.service));
     let _ = shown.set(Arc::clone(&node));
     if let Some(bound) = sockets.server_api {
-        let door = server_api::Door {
+        let door = server_api::ApiContext {
             access: apis.access,
             service: Arc::clone(&node.service),
             tls: shown_by(&tls.server_api),
@@ -193,10 +193,14 @@ async fn serve(
 }
 
 /// Creates the admin credentials, and starts reloading their file.
-fn administrators(config: &NodeConfig, board: &Arc<Board>, supervisor: &mut Supervisor) -> Arc<Access> {
+fn administrators(
+    config: &NodeConfig,
+    health: &Arc<HealthRegistry>,
+    supervisor: &mut Supervisor,
+) -> Arc<Access> {
     let access = Arc::new(Access::new(&config.admin));
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
-    let following = Arc::clone(&access).follow(reload_interval, Arc::clone(board));
+    let following = Arc::clone(&access).follow(reload_interval, Arc::clone(health));
     supervisor.run("administrators", following);
     access
 }
@@ -208,17 +212,17 @@ fn shown_by(tls: &Option<Arc<listener::ListenerTls>>) -> Option<Arc<dyn listener
 }
 
 /// Returns a health registry that reports the node as starting.
-fn starting() -> Arc<Board> {
-    let board = Board::default();
+fn starting() -> Arc<HealthRegistry> {
+    let health = HealthRegistry::default();
     let report = Report::new(&causes::STARTING, "just started");
-    board.raise(Place::Start, Effect::NotReady, report);
-    Arc::new(board)
+    health.raise(Component::Start, Effect::NotReady, report);
+    Arc::new(health)
 }
 
-async fn warn_of_a_long_start(board: Arc<Board>) {
+async fn warn_of_a_long_start(health: Arc<HealthRegistry>) {
     loop {
         tokio::time::sleep(START_EXPECTED).await;
-        if !board.remind(&Place::Start) {
+        if !health.remind(&Component::Start) {
             // The supervisor treats a task that ends as a fault.
             std::future::pending::<()>().await;
         }
@@ -238,14 +242,14 @@ async fn go(
     }
     ready::wait_until_ready(node).await?;
     node.takes_logins.store(true, Ordering::Relaxed);
-    node.board.clear(&Place::Start);
+    node.health.clear(&Component::Start);
     if let Some(data_centers) = &node.data_centers {
         tokio::select! {
             () = data_centers.until_clients_are_admitted() => {}
             fault = supervisor.watch() => anyhow::bail!("{fault}"),
         }
     }
-    let door = listener::Door {
+    let door = listener::ListenerOptions {
         proxies: listener::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
         tls: shown_by(&node.tls.client),
         limited_by: Some((Arc::clone(&node.edge.admission), Arc::clone(&node.metrics))),
@@ -271,7 +275,7 @@ async fn leave(node: &Arc<Layers>, shutdown: &mut mpsc::Receiver<()>) {
     tracing::info!("leaving");
     let drained = async {
         loop {
-            let asked = Asked {
+            let asked = DrainRequest {
                 drain_id: "end of the process".to_owned(),
                 limit: Some(LEAVE_LIMIT),
                 leave_control_group: false,

@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::sync::atomic::Ordering;
 use tim_cluster::membership::MemberState;
 use tim_core::drain;
-use tim_node_runtime::board::{Board, Effect};
+use tim_node_runtime::health::{Effect, HealthRegistry};
 use tokio::time::Instant;
 
 /// Raised when a field is removed or changes its meaning, but not when one is added.
@@ -225,9 +225,9 @@ pub(crate) fn resident_bytes() -> u64 {
 }
 
 /// Returns the current health problems.
-pub(crate) fn causes(board: &Board) -> Vec<Cause> {
-    let without_parts = board.is_without_parts();
-    board
+pub(crate) fn causes(health: &HealthRegistry) -> Vec<Cause> {
+    let without_parts = health.is_without_parts();
+    health
         .reports()
         .into_iter()
         .map(|(place, effect, report)| Cause {
@@ -256,8 +256,8 @@ impl Status {
             } else {
                 state_word(node.state())
             },
-            ready: node.board.is_ready(),
-            causes: causes(&node.board),
+            ready: node.health.is_ready(),
+            causes: causes(&node.health),
             boot_generation: own.map_or(0, |own| own.generation.0),
             zone: node.config.node.zone.clone(),
             uptime_seconds: node.started.elapsed().as_secs(),
@@ -351,14 +351,14 @@ fn databases(node: &Layers) -> Vec<Database> {
     let map = node.databases.map();
     let opened = node.databases.opened();
     let is_open = |name: &tim_core::id::DatabaseName| opened.borrow().contains(name);
-    let shown = causes(&node.board);
-    let reports = node.board.reports();
+    let shown = causes(&node.health);
+    let reports = node.health.reports();
     let now = Instant::now();
     node.databases
         .declared()
         .into_iter()
         .map(|name| {
-            let place = tim_node_runtime::board::Place::Database(name.as_str().to_owned());
+            let place = tim_node_runtime::health::Component::Database(name.as_str().to_owned());
             let words = place.to_string();
             let cause = shown.iter().find(|cause| cause.place == words).cloned();
             let trouble = reports.iter().find(|(where_, ..)| *where_ == place);

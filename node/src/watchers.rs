@@ -10,9 +10,9 @@ use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::feature::Feature;
 use tim_core::session;
-use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::clock::JumpDetector;
 use tim_node_runtime::engine::Input;
+use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::session::Input as SessionInput;
 use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
@@ -95,7 +95,7 @@ pub(crate) async fn membership_events(
             MembershipEvent::LateTick(late) => format!("stalled for {} ms", late.as_millis()),
         };
         let report = Report::new(&causes::DECLARED_DEAD, observed);
-        node.board.raise(Place::Peers, Effect::Told, report);
+        node.health.raise(Component::Peers, Effect::Told, report);
         match node.membership.rejoin().await {
             Ok(generation) => handshaker.set_generation(generation),
             Err(error) => {
@@ -110,7 +110,7 @@ pub(crate) async fn membership_events(
             MemberState::Serving
         };
         let _ = node.membership.set_state(state).await;
-        node.board.clear(&Place::Peers);
+        node.health.clear(&Component::Peers);
     }
 }
 
@@ -148,18 +148,19 @@ pub(crate) async fn environment(node: Arc<Layers>) {
                 &causes::CLOCK_JUMP,
                 format!("the clock jumped {direction} by {seconds} s"),
             );
-            node.board.raise(Place::Clock, Effect::Told, report);
+            node.health.raise(Component::Clock, Effect::Told, report);
             jumped_at = Some(now);
         } else if jumped_at.is_some_and(|at| now.duration_since(at) > CLOCK_SHOWN) {
-            node.board.clear(&Place::Clock);
+            node.health.clear(&Component::Clock);
             jumped_at = None;
         }
-        node.board.observe(Place::Trust, Effect::Told, expired(&node));
+        node.health
+            .observe(Component::Trust, Effect::Told, expired(&node));
         let control = node.control.status().borrow().clone();
         let roster = control.voters.iter().chain(&control.learners);
         node.engine.set_roster(roster.cloned().collect());
-        node.board
-            .observe(Place::Control, Effect::Told, outages.observe(&control, now));
+        node.health
+            .observe(Component::Control, Effect::Told, outages.observe(&control, now));
         apart = cluster_secret(&node, apart, control.leader.is_some()).await;
     }
 }
@@ -187,9 +188,9 @@ async fn cluster_secret(node: &Layers, apart: bool, led: bool) -> bool {
             )
         };
         let report = Report::new(&causes::WRONG_CLUSTER_SECRET, observed);
-        node.board.raise(Place::Secret, effect, report);
+        node.health.raise(Component::Secret, effect, report);
     } else {
-        node.board.clear(&Place::Secret);
+        node.health.clear(&Component::Secret);
     }
     let starting = !apart && !node.takes_logins();
     if wrong != apart && !starting && !node.drain.progress().is_active() {

@@ -9,7 +9,7 @@ mod workload;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::observe::Seen;
+use crate::observe::ObservedCluster;
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt as _};
@@ -20,7 +20,11 @@ use tim_crds::labels;
 use tim_plan::Action;
 
 /// Executes one action on the cluster observed as `seen`.
-pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> Result<(), Failure> {
+pub(crate) async fn action(
+    context: &Context,
+    seen: &ObservedCluster,
+    action: &Action,
+) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     tracing::info!(
         namespace = cluster.namespace().unwrap_or_default(),

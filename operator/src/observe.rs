@@ -32,7 +32,7 @@ use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, names, objects};
 
 /// An observation of a cluster, with the data needed to execute its plan.
-pub(crate) struct Seen {
+pub(crate) struct ObservedCluster {
     /// The planner's input.
     pub(crate) observed: Observed,
     pub(crate) desired: Desired,
@@ -45,7 +45,7 @@ pub(crate) struct Seen {
 }
 
 /// Observes a cluster.
-pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<Seen, Failure> {
+pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<ObservedCluster, Failure> {
     let (snapshot, cached) = match context.cache.get(cluster) {
         Some(snapshot) => (snapshot, true),
         None => {
@@ -103,7 +103,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };
-    Ok(Seen {
+    Ok(ObservedCluster {
         observed,
         desired,
         snapshot,

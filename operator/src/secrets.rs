@@ -132,7 +132,7 @@ impl ClusterSecrets {
             let certificate = certificate?;
             let known = authority
                 .as_ref()?
-                .vouches_for(&self.cluster_id, holder, &certificate);
+                .has_issued(&self.cluster_id, holder, &certificate);
             if known { inspect(&certificate).ok() } else { None }
         };
         let certificates = nodes

@@ -21,7 +21,7 @@ use super::{Log, Outcome, Phase, Received, SentMessage, TEXT_CANARY};
 const IN_FLIGHT_MAX: usize = 32;
 
 /// A user's settings and shared state.
-pub(super) struct Habits {
+pub(super) struct UserSettings {
     pub(super) partner: String,
     pub(super) interval: Duration,
     pub(super) phases: watch::Receiver<Phase>,
@@ -68,7 +68,7 @@ async fn until_friends(events: &mut Events) -> anyhow::Result<()> {
 }
 
 /// Follows the chat's phases: sends, then only receives, then disconnects.
-pub(super) async fn live(client: Client, mut events: Events, mut habits: Habits) {
+pub(super) async fn live(client: Client, mut events: Events, mut habits: UserSettings) {
     let mut flights: FuturesUnordered<Flight> = FuturesUnordered::new();
     let mut clock = tokio::time::interval(habits.interval);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -99,7 +99,7 @@ pub(super) async fn live(client: Client, mut events: Events, mut habits: Habits)
     habits.change.send_modify(|changes| *changes += 1);
 }
 
-impl Habits {
+impl UserSettings {
     /// Sends the next message, unless the chat has ended meanwhile.
     async fn write(&self, client: &Client) -> Result<Option<Flight>, SendError> {
         let index = {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::Sandbox;
 use super::command::run;
-use super::surroundings::OPERATOR_NAMESPACE;
+use super::test_cluster::OPERATOR_NAMESPACE;
 use crate::kubernetes::repository_root;
 
 /// Lines saved from each log.

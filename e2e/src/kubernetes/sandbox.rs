@@ -6,14 +6,14 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use kube::{Api, Resource};
 
-use super::Surroundings;
+use super::TestCluster;
 use super::command::{Output, expect, kubectl, run};
 use super::evidence;
-use super::surroundings::RESTRICTED;
+use super::test_cluster::RESTRICTED;
 
 #[derive(Clone)]
 pub struct Sandbox {
-    pub surroundings: Surroundings,
+    pub surroundings: TestCluster,
     pub namespace: String,
 }
 
@@ -24,7 +24,7 @@ impl Sandbox {
     /// # Errors
     /// The test's error.
     pub async fn run(name: &str, test: impl AsyncFnOnce(&Self) -> anyhow::Result<()>) -> anyhow::Result<()> {
-        let surroundings = Surroundings::with_operator().await?;
+        let surroundings = TestCluster::with_operator().await?;
         let sandbox = Self::create(surroundings, name).await?;
         match test(&sandbox).await {
             Ok(()) => sandbox.delete().await,
@@ -50,7 +50,7 @@ impl Sandbox {
     ///
     /// # Errors
     /// The API server refuses.
-    pub async fn create(surroundings: Surroundings, name: &str) -> anyhow::Result<Self> {
+    pub async fn create(surroundings: TestCluster, name: &str) -> anyhow::Result<Self> {
         let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());
         let (key, value) = RESTRICTED.split_once('=').context("label")?;
         let namespace = Namespace {

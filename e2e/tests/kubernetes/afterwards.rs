@@ -9,9 +9,9 @@ use tim_e2e::chat_checker::{ACCOUNT_CANARY, PASSWORD, TEXT_CANARY};
 use tim_e2e::kubernetes::audit::{requests_of, rights_used};
 use tim_e2e::kubernetes::permissions::{Rules, differences, granted};
 use tim_e2e::kubernetes::signals::read;
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::wait::until_all;
-use tim_e2e::kubernetes::{Surroundings, repository_root};
+use tim_e2e::kubernetes::{TestCluster, repository_root};
 use tim_telemetry::names::{ATTRIBUTES, METRICS, SPANS};
 
 /// Maximum number of metric series per node.
@@ -30,7 +30,7 @@ const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
 #[tokio::test]
 #[ignore = "slow"]
 async fn full_chart_grants_exactly_the_permissions_used() -> anyhow::Result<()> {
-    let surroundings = Surroundings::find().await?;
+    let surroundings = TestCluster::find().await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
     let requests = requests_of(&surroundings.audit_log().await?, &user)?;
     let refused: Vec<String> = requests
@@ -68,7 +68,7 @@ async fn full_chart_grants_exactly_the_permissions_used() -> anyhow::Result<()> 
 
 #[tokio::test]
 async fn telemetry_contains_no_password_account_or_message() -> anyhow::Result<()> {
-    let surroundings = Surroundings::find().await?;
+    let surroundings = TestCluster::find().await?;
     let collected = surroundings.collected().await?;
     anyhow::ensure!(
         collected.len() > 100_000,
@@ -93,7 +93,7 @@ async fn telemetry_contains_no_password_account_or_message() -> anyhow::Result<(
 
 #[tokio::test]
 async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
-    let surroundings = Surroundings::find().await?;
+    let surroundings = TestCluster::find().await?;
     let signals = read(&surroundings.collected().await?)?;
     let spans: BTreeSet<&str> = SPANS.iter().map(|span| span.name).collect();
     let metrics: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
@@ -150,7 +150,7 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
 #[tokio::test]
 #[ignore = "slow"]
 async fn full_the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()> {
-    let surroundings = Surroundings::find().await?;
+    let surroundings = TestCluster::find().await?;
     let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());
     // `TIM_TEST_KEEP` keeps the namespaces of failed tests, so only those being deleted count.
     let deleting = |namespace: &Namespace| namespace.metadata.deletion_timestamp.is_some();

@@ -95,7 +95,7 @@ async fn defaults_are_filled_in_by_the_api_server() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn plain_manifests_match_the_chart_and_apply() -> anyhow::Result<()> {
-    let surroundings = tim_e2e::kubernetes::Surroundings::with_operator().await?;
+    let surroundings = tim_e2e::kubernetes::TestCluster::with_operator().await?;
     let generated = expect("charts/manifests/generate", &["--stdout"], None).await?;
     let committed = std::fs::read_to_string(repository_root().join("charts/manifests/tim-operator.yaml"))?;
     anyhow::ensure!(
@@ -132,7 +132,7 @@ async fn plain_manifests_match_the_chart_and_apply() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_resources_are_found_by_their_short_names_and_show_their_columns() -> anyhow::Result<()> {
-    let _surroundings = tim_e2e::kubernetes::Surroundings::with_operator().await?;
+    let _surroundings = tim_e2e::kubernetes::TestCluster::with_operator().await?;
     let resources = kubectl(&["api-resources", "--api-group=timcluster.io", "--no-headers"]).await?;
     anyhow::ensure!(
         resources.contains("timc") && resources.contains("timr"),

@@ -6,8 +6,8 @@ use anyhow::Context as _;
 use serde_json::{Value, json};
 use tim_e2e::kubernetes::command::{expect, helm, kubectl, run};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
-use tim_e2e::kubernetes::{Surroundings, repository_root};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
+use tim_e2e::kubernetes::{TestCluster, repository_root};
 
 const CHART: &str = "charts/tim-operator";
 
@@ -263,7 +263,7 @@ async fn built_in_roles_are_extended_and_view_cannot_write() -> anyhow::Result<(
 
 #[tokio::test]
 async fn the_installed_operator_is_ready_restricted_and_answers_helm_test() -> anyhow::Result<()> {
-    let _surroundings = Surroundings::with_operator().await?;
+    let _surroundings = TestCluster::with_operator().await?;
     let namespace = ["--namespace", OPERATOR_NAMESPACE];
     let said = helm(&["test", OPERATOR_RELEASE, namespace[0], namespace[1], NO_TIMEOUT]).await?;
     anyhow::ensure!(said.contains("Phase:          Succeeded"), "{said}");

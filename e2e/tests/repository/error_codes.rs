@@ -48,9 +48,9 @@ const MARKS: [&str; 16] = [
     "eprint!(",
     "error!(",
     "StatusCode::",
-    "Judgement::no(",
-    "Judgement::unknown(",
-    "Judgement::yes(",
+    "ConditionUpdate::no(",
+    "ConditionUpdate::unknown(",
+    "ConditionUpdate::yes(",
 ];
 /// Conditions that indicate a problem when true. All others do when false or unknown.
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
@@ -133,7 +133,7 @@ const NEED_NONE: [(&str, &str, &str); 47] = [
         "Ctrl-C is no error",
     ),
     (
-        "operator/cli/src/verbs/up/narrator.rs",
+        "operator/cli/src/verbs/up/event_printer.rs",
         "Exit::Interrupted",
         "a second Ctrl-C is no error",
     ),
@@ -461,7 +461,7 @@ fn is_of_problem(mark: &str, source: &Source) -> bool {
 /// Returns whether the expression appears to report a code.
 fn carries_code(mark: &str, before: &str, expression: &str) -> bool {
     // A condition that is true is a failure only if it is in `BAD_WHEN_TRUE`.
-    if mark == "Judgement::yes(" && !BAD_WHEN_TRUE.iter().any(|kind| expression.contains(kind)) {
+    if mark == "ConditionUpdate::yes(" && !BAD_WHEN_TRUE.iter().any(|kind| expression.contains(kind)) {
         return true;
     }
     let of_failure = before.ends_with(".exit(") || before.ends_with("exit: ");

@@ -86,13 +86,13 @@ async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Pr
         .max_frame_size(most)
         .max_message_size(most)
         .on_upgrade(move |socket| async move {
-            Box::pin(Talk::new(state, service, from).run(socket)).await;
+            Box::pin(AdminSocket::new(state, service, from).run(socket)).await;
             drop(place);
         }))
 }
 
 /// The state of one connection.
-struct Talk {
+struct AdminSocket {
     state: AdminState,
     service: Arc<Service>,
     from: IpAddr,
@@ -110,7 +110,7 @@ struct Talk {
 }
 
 /// The next event on a connection.
-enum Happened {
+enum SocketEvent {
     Frame(Option<Result<Message, axum::Error>>),
     News(Option<PresenceChange>),
     Posted(Vec<Input>),
@@ -120,7 +120,7 @@ enum Happened {
 /// Ends the connection, with a close code and reason if the client can still receive them.
 struct End(Option<(u16, &'static str)>);
 
-impl Talk {
+impl AdminSocket {
     fn new(state: AdminState, service: Arc<Service>, from: IpAddr) -> Self {
         Self {
             state,
@@ -161,7 +161,7 @@ impl Talk {
         self.mailbox.close();
     }
 
-    async fn next(&mut self, socket: &mut WebSocket) -> Happened {
+    async fn next(&mut self, socket: &mut WebSocket) -> SocketEvent {
         let late = self.begun + LOGIN_LIMIT;
         let (mailbox, is_known) = (Arc::clone(&self.mailbox), self.name.is_some());
         let posted = async move {
@@ -176,14 +176,14 @@ impl Talk {
             }
         };
         tokio::select! {
-            frame = socket.recv() => Happened::Frame(frame),
-            news = news => Happened::News(news),
-            posted = posted => Happened::Posted(posted),
-            () = tokio::time::sleep_until(late), if !is_known => Happened::TooLate,
+            frame = socket.recv() => SocketEvent::Frame(frame),
+            news = news => SocketEvent::News(news),
+            posted = posted => SocketEvent::Posted(posted),
+            () = tokio::time::sleep_until(late), if !is_known => SocketEvent::TooLate,
         }
     }
 
-    async fn handle(&mut self, socket: &mut WebSocket, happened: Happened) -> Result<(), End> {
+    async fn handle(&mut self, socket: &mut WebSocket, happened: SocketEvent) -> Result<(), End> {
         let access = &self.state.access;
         if self
             .credential
@@ -193,10 +193,10 @@ impl Talk {
             return Err(End(Some((POLICY, "the credential was removed or changed"))));
         }
         match happened {
-            Happened::TooLate => Err(End(Some((POLICY, "authentication timed out")))),
-            Happened::News(None) => Err(End(Some((TOO_SLOW, "presence events were dropped")))),
-            Happened::News(Some(news)) => send(socket, told(&news)).await,
-            Happened::Posted(inputs) => {
+            SocketEvent::TooLate => Err(End(Some((POLICY, "authentication timed out")))),
+            SocketEvent::News(None) => Err(End(Some((TOO_SLOW, "presence events were dropped")))),
+            SocketEvent::News(Some(news)) => send(socket, told(&news)).await,
+            SocketEvent::Posted(inputs) => {
                 for input in inputs {
                     if let Input::PushRefused(room) = input {
                         send(
@@ -208,11 +208,11 @@ impl Talk {
                 }
                 Ok(())
             }
-            Happened::Frame(Some(Ok(Message::Binary(frame)))) => Box::pin(self.frame(socket, frame)).await,
-            Happened::Frame(Some(Err(error))) => Err(End(unreadable(error))),
-            Happened::Frame(Some(Ok(Message::Close(_))) | None) => Err(End(None)),
+            SocketEvent::Frame(Some(Ok(Message::Binary(frame)))) => Box::pin(self.frame(socket, frame)).await,
+            SocketEvent::Frame(Some(Err(error))) => Err(End(unreadable(error))),
+            SocketEvent::Frame(Some(Ok(Message::Close(_))) | None) => Err(End(None)),
             // Other WebSocket messages are ignored.
-            Happened::Frame(Some(Ok(_))) => Ok(()),
+            SocketEvent::Frame(Some(Ok(_))) => Ok(()),
         }
     }
 

@@ -52,7 +52,8 @@ pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusa
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
 pub use judge::{
-    Decision, Found, Judge, Proposal, decide, decide_with, may_send, may_send_as_vouched, may_send_between,
+    Decider, Decision, Found, Proposal, decide, decide_with, may_send, may_send_between,
+    may_send_preauthorised,
 };
 pub use keys::{
     Grants, KeyOperation, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES,
@@ -104,7 +105,7 @@ pub struct MemberCursor {
 }
 
 /// Returns a device class's cursor, or 0 if it has none. A class gets its cursors at its first login; see
-/// [`newcomers_cursor`].
+/// [`initial_cursor`].
 #[must_use]
 pub fn starting_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
     own_cursor(cursors, account, class).unwrap_or_default()
@@ -114,7 +115,7 @@ pub fn starting_cursor(cursors: &[MemberCursor], account: &AccountId, class: Dev
 /// so that it does not receive messages that were read long ago. A cursor of its own, left by an interrupted login,
 /// takes precedence.
 #[must_use]
-pub fn newcomers_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
+pub fn initial_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
     let of_account = cursors.iter().filter(|cursor| cursor.account == *account);
     own_cursor(cursors, account, class)
         .or_else(|| of_account.map(|cursor| cursor.cursor).max())
@@ -144,6 +145,6 @@ mod tests {
             [1, 2, 3].map(|class| begins(&cursors, &account("me"), DeviceClass(class)).0)
         };
         assert_eq!(of(starting_cursor), [7, 9, 0]);
-        assert_eq!(of(newcomers_cursor), [7, 9, 9]);
+        assert_eq!(of(initial_cursor), [7, 9, 9]);
     }
 }

@@ -32,9 +32,9 @@ pub fn slot(id: &[u8]) -> Slot {
 
 /// An account's key in the presence registry: the hash of its ID. Collisions are rare but possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct AccountPlace(u64);
+pub struct AccountHash(u64);
 
-impl AccountPlace {
+impl AccountHash {
     /// Returns the shard: bits 43…32 of the hash.
     #[must_use]
     pub fn shard(self) -> ShardId {
@@ -50,8 +50,8 @@ impl AccountPlace {
 
 /// Returns an account's key in the presence registry.
 #[must_use]
-pub fn of_account(account: &AccountId) -> AccountPlace {
-    AccountPlace(hash(account.as_bytes()))
+pub fn of_account(account: &AccountId) -> AccountHash {
+    AccountHash(hash(account.as_bytes()))
 }
 
 /// Returns the presence shard of an account.
@@ -126,7 +126,7 @@ pub fn shard_owners_of<'a>(account: &AccountId, view: &'a View) -> AccountOwners
 
 /// Like [`shard_owners_of`], for an account that is already hashed.
 #[must_use]
-pub fn owners_at(place: AccountPlace, view: &View) -> AccountOwners<'_> {
+pub fn owners_at(place: AccountHash, view: &View) -> AccountOwners<'_> {
     match view.owners(place.shard()) {
         [first, Some(second)] if place.writer() == 1 => AccountOwners {
             primary: Some(second),

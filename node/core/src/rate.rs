@@ -17,7 +17,7 @@ pub struct Rate {
 /// The rate limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("rate limit exceeded; retry in {wait_ms} ms")]
-pub struct TooFast {
+pub struct RateLimited {
     /// Retry after this many milliseconds.
     pub wait_ms: u64,
 }
@@ -52,15 +52,15 @@ impl Meter {
     /// Takes one token. A refused call consumes nothing.
     ///
     /// # Errors
-    /// [`TooFast`] if the bucket is empty.
-    pub fn take(&mut self, rate: &Rate, now: Moment) -> Result<(), TooFast> {
+    /// [`RateLimited`] if the bucket is empty.
+    pub fn take(&mut self, rate: &Rate, now: Moment) -> Result<(), RateLimited> {
         let now_us = now.0.saturating_mul(1_000);
         let full_at_us = self.full_at_us.max(now_us);
         let used_us = full_at_us - now_us;
         let usable_us = (rate.burst - 1) * rate.interval_us;
         if used_us > usable_us {
             let wait_ms = (used_us - usable_us).div_ceil(1_000);
-            return Err(TooFast { wait_ms });
+            return Err(RateLimited { wait_ms });
         }
         self.full_at_us = full_at_us + rate.interval_us;
         Ok(())
@@ -69,8 +69,8 @@ impl Meter {
     /// Checks that a token is available, without taking it.
     ///
     /// # Errors
-    /// [`TooFast`] if the bucket is empty.
-    pub fn look(&self, rate: &Rate, now: Moment) -> Result<(), TooFast> {
+    /// [`RateLimited`] if the bucket is empty.
+    pub fn look(&self, rate: &Rate, now: Moment) -> Result<(), RateLimited> {
         Self { ..*self }.take(rate, now)
     }
 }
@@ -88,10 +88,16 @@ mod tests {
         for _ in 0..10 {
             assert_eq!(meter.take(&rate, Moment(5_000)), Ok(()));
         }
-        assert_eq!(meter.take(&rate, Moment(5_000)), Err(TooFast { wait_ms: 100 }));
-        assert_eq!(meter.look(&rate, Moment(5_040)), Err(TooFast { wait_ms: 60 }));
+        assert_eq!(
+            meter.take(&rate, Moment(5_000)),
+            Err(RateLimited { wait_ms: 100 })
+        );
+        assert_eq!(meter.look(&rate, Moment(5_040)), Err(RateLimited { wait_ms: 60 }));
         assert_eq!(meter.take(&rate, Moment(5_100)), Ok(()));
-        assert_eq!(meter.take(&rate, Moment(5_100)), Err(TooFast { wait_ms: 100 }));
+        assert_eq!(
+            meter.take(&rate, Moment(5_100)),
+            Err(RateLimited { wait_ms: 100 })
+        );
         assert_eq!(Rate::per_second(0), None, "no limit");
     }
 

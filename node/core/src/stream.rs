@@ -14,6 +14,7 @@
 //! One publisher's frames therefore arrive in order and without duplicates, by either route. Late frames are dropped,
 //! and nothing is stored.
 
+mod context;
 mod machine;
 mod operations;
 mod publisher;
@@ -21,7 +22,6 @@ mod relay;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 use std::sync::Arc;
 

@@ -12,17 +12,17 @@ mod posted;
 mod requests;
 mod socket;
 
-use crate::arriving::Arriving;
-use crate::asking::Asking;
 use crate::edge::Edge;
 use crate::outbox::Outbox;
+use crate::partial_frame::PartialFrame;
 use crate::probe::Probe;
+use crate::request_share::RequestShare;
 use crate::session::Live;
 use crate::unread::Unread;
 use bytes::Bytes;
 use commands::mailbox::{self, MailboxUse};
-use frames::Begun;
 pub(super) use frames::LOGIN_FRAME_BYTES_MAX;
+use frames::PartialBigData;
 use futures::future::BoxFuture;
 use socket::last_words;
 use std::collections::VecDeque;
@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tim_core::time::{Moment, earliest};
 use tim_node_runtime::clock;
-use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Place, StrangerPlace};
+use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Permit, UnauthenticatedPermit};
 use tim_node_runtime::session::{CloseReason, Input, Mailbox};
 use tim_node_service::accounts::grants::Grant;
 use tim_wire::Encoding;
@@ -65,25 +65,25 @@ pub(crate) struct Connection {
     unflushed: bool,
     close_by: Option<Moment>,
     /// Set if the client was rejected temporarily.
-    turned_away: Option<Box<TurnedAway>>,
+    turned_away: Option<Box<Rejection>>,
     probe: Probe,
     /// The handshake came from Tomcat's WebSocket client, which atim uses.
     pub(crate) is_tomcat: bool,
     /// The client's address.
     pub(crate) address: IpAddr,
     /// The connection permit, released on drop.
-    _place: Place,
+    _place: Permit,
     /// The permit for an unauthenticated connection, until login.
-    unauthenticated: Option<Box<StrangerPlace>>,
+    unauthenticated: Option<Box<UnauthenticatedPermit>>,
     flow: Arc<Flow>,
     /// A big-data frame whose remaining messages have not arrived yet.
-    begun: Option<Box<Begun>>,
+    begun: Option<Box<PartialBigData>>,
     /// Memory accounting for output that the client has not read.
     unread: Unread,
     /// An incomplete frame that is large enough to be tracked.
-    arriving: Option<Box<Arriving>>,
+    arriving: Option<Box<PartialFrame>>,
     /// Memory accounting for the current request.
-    asking: Asking,
+    asking: RequestShare,
     /// The streamed messages that this client writes.
     writers: Option<Box<commands::Writers>>,
     /// Set by `mailboxInfo`, in place of a login.
@@ -91,7 +91,7 @@ pub(crate) struct Connection {
 }
 
 /// A temporary rejection, after which the client should reconnect.
-struct TurnedAway {
+struct Rejection {
     closes_at: Moment,
     why: String,
 }
@@ -128,7 +128,7 @@ enum Wake {
 }
 
 impl Connection {
-    pub(crate) fn new(edge: Arc<Edge>, arrival: &Arrival, place: Place) -> Self {
+    pub(crate) fn new(edge: Arc<Edge>, arrival: &Arrival, place: Permit) -> Self {
         Self {
             _place: place,
             unauthenticated: arrival.take_place().map(Box::new),
@@ -152,7 +152,7 @@ impl Connection {
             is_tomcat: false,
             begun: None,
             arriving: None,
-            asking: Asking::default(),
+            asking: RequestShare::default(),
             writers: None,
             mailboxes: None,
             unread: Unread::default(),

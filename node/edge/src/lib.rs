@@ -3,8 +3,6 @@
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
-mod arriving;
-mod asking;
 mod attachments;
 mod chat_page;
 mod connection;
@@ -12,16 +10,18 @@ mod edge;
 mod http;
 mod outbox;
 mod pages;
+mod partial_frame;
 mod pool;
 mod probe;
 mod receipt;
 mod refusal;
 mod registration;
+mod request_share;
 mod route;
 mod session;
 mod small_readers;
+mod transient_queue;
 mod unread;
-mod unstored;
 mod upgrade;
 mod wheel;
 

@@ -1,9 +1,9 @@
 //! The outgoing frames of one client. The queue is bounded, so that a client that does not read costs limited memory.
 //!
-//! Transient frames have a separate queue ([`Unstored`]) and are sent when nothing else is pending. A stream or file
+//! Transient frames have a separate queue ([`TransientQueue`]) and are sent when nothing else is pending. A stream or file
 //! that is too fast for its receiver therefore does not close the connection, and messages overtake it.
 
-use crate::unstored::{Lane, Unstored};
+use crate::transient_queue::{Lane, TransientQueue};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tim_node_runtime::session::CloseReason;
@@ -22,7 +22,7 @@ pub(crate) struct Outbox {
     /// Bytes that were dequeued but not yet flushed.
     in_hand_bytes: usize,
     /// Boxed, because few clients have any. Never empty.
-    unstored: Option<Box<Unstored>>,
+    unstored: Option<Box<TransientQueue>>,
     unstored_limit_bytes: usize,
     closing: Option<CloseReason>,
 }
@@ -62,7 +62,7 @@ impl Outbox {
     /// Queues a transient frame for the account, in order with messages while the client keeps up. Returns the number
     /// of frames dropped to make room.
     pub(crate) fn push_relayed(&mut self, frame: Bytes) -> u64 {
-        if self.is_behind() || self.unstored.as_deref().is_some_and(Unstored::has_relayed) {
+        if self.is_behind() || self.unstored.as_deref().is_some_and(TransientQueue::has_relayed) {
             return self.push_unstored(Lane::Relayed, frame);
         }
         self.push(frame);
@@ -121,7 +121,7 @@ impl Outbox {
 
     /// Returns the bytes in the queue of transient frames.
     pub(crate) fn unstored_bytes(&self) -> usize {
-        self.unstored.as_deref().map_or(0, Unstored::bytes)
+        self.unstored.as_deref().map_or(0, TransientQueue::bytes)
     }
 
     /// Returns whether the client is so far behind that deferrable output must wait.

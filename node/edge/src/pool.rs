@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tim_node_runtime::listener::Call;
+use tim_node_runtime::listener::EvictionSignal;
 
 /// The cost of evicting a share. Cheaper shares are evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,7 @@ struct Line {
     next: u64,
     bytes: usize,
     /// In eviction order: by cost, then by age.
-    shares: BTreeMap<(Loss, u64), (usize, Arc<Call>)>,
+    shares: BTreeMap<(Loss, u64), (usize, Arc<EvictionSignal>)>,
 }
 
 /// One connection's share of a pool.
@@ -35,7 +35,7 @@ struct Line {
 pub(super) struct Share {
     pool: Arc<Pool>,
     place: (Loss, u64),
-    call: Arc<Call>,
+    call: Arc<EvictionSignal>,
     bytes: usize,
 }
 
@@ -53,7 +53,7 @@ impl Pool {
 
     /// Returns an empty share.
     pub(super) fn begin(self: &Arc<Self>, loss: Loss) -> Share {
-        let call = Arc::new(Call::default());
+        let call = Arc::new(EvictionSignal::default());
         let mut line = self.line.lock();
         let place = (loss, line.next);
         line.next += 1;

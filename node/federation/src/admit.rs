@@ -4,8 +4,8 @@ mod permissions;
 
 use bytes::Bytes;
 use tim_core::conversation::{
-    ConversationState, EntryKind, EventRef, Judge, Operation, RoomMember, RoomOperation, Submission, Verdict,
-    Write,
+    ConversationState, Decider, EntryKind, EventRef, Operation, RoomMember, RoomOperation, Submission,
+    Verdict, Write,
 };
 use tim_core::id::Seq;
 
@@ -79,7 +79,7 @@ pub struct Admitted {
 
 impl Admitted {
     /// Merges the event. `judge` must have been given the stored entries that match [`Self::erased`].
-    pub fn merge(&self, judge: &mut Judge<'_>) -> Verdict {
+    pub fn merge(&self, judge: &mut Decider<'_>) -> Verdict {
         let mut verdict = judge.merge_signed(&self.submission);
         if let Some(message) = &self.erased {
             judge.erase_twin(&mut verdict, message);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tim_core::conversation::{
-    ConversationBatch, ConversationState, Decision, EntryKind, EventRef, Found, Judge, Proposal, Refusal,
+    ConversationBatch, ConversationState, Decider, Decision, EntryKind, EventRef, Found, Proposal, Refusal,
     RoomMember, Submission, Unsolicited, Verdict, decide_with,
 };
 use tim_core::id::{MessageKey, Mid, Seq};
@@ -156,7 +156,7 @@ struct Commit<'a> {
 impl Commit<'_> {
     fn originate(
         &mut self,
-        judge: &mut Judge<'_>,
+        judge: &mut Decider<'_>,
         local: &Submission,
         (scope, record): (Scope, &[u8]),
         restate: Option<Restate>,
@@ -201,7 +201,7 @@ impl Commit<'_> {
 
     fn receive(
         &mut self,
-        judge: &mut Judge<'_>,
+        judge: &mut Decider<'_>,
         submission: &Submission,
         received: &Received,
         payer: ClusterId,
@@ -272,7 +272,7 @@ impl Commit<'_> {
 
     fn view<'v>(
         &'v self,
-        judge: &'v Judge<'v>,
+        judge: &'v Decider<'v>,
         event: &Event,
         newest: Vec<Signed<HostRecord>>,
         received: Option<&'v Received>,
@@ -338,7 +338,7 @@ impl Commit<'_> {
 
 /// Proposes a restatement. Returns `None` if the sender is not a participant, or has nothing to add to the log.
 fn propose_restatement(
-    judge: &Judge<'_>,
+    judge: &Decider<'_>,
     local: &Submission,
     (sender, scope): (Address, Scope),
     what: Restate,
@@ -353,7 +353,7 @@ fn propose_restatement(
     (takes_part && (has_new_record || !proposal.header.writes.is_empty())).then_some(proposal)
 }
 
-fn is_member(judge: &Judge<'_>, address: &Address) -> bool {
+fn is_member(judge: &Decider<'_>, address: &Address) -> bool {
     let row = judge.member(&address.account());
     row.is_some_and(|row| row.standing.is_member())
 }
@@ -383,7 +383,7 @@ fn void_refusal(void: Void) -> Refusal {
 /// The conversation as one event of the batch finds it.
 struct View<'a> {
     cluster: ClusterId,
-    judge: &'a Judge<'a>,
+    judge: &'a Decider<'a>,
     logged: &'a Logged,
     target: Option<(EventRef, Header)>,
     newest: Vec<Signed<HostRecord>>,

@@ -46,7 +46,7 @@ pub(crate) enum Command {
 
 /// The engine's gauges.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct EngineStats {
     pub homes: AtomicU64,
     pub presence_entries: AtomicU64,
     /// Sessions that are not yet registered with their presence shards.
@@ -64,7 +64,7 @@ pub struct Engine {
     generations: Arc<AtomicU64>,
     /// Set when the engine starts.
     pub(crate) ledger: Arc<OnceLock<SharedLedger>>,
-    pub figures: Arc<Figures>,
+    pub figures: Arc<EngineStats>,
     pub sampled: Arc<Sampled>,
 }
 

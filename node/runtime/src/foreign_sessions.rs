@@ -100,7 +100,7 @@ impl ForeignSessions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session::Whereabouts;
+    use crate::session::SessionLocations;
     use tim_core::border::coordinates::{ListId, Session};
     use tim_core::id::{AccountId, DeviceClass, Generation, NodeName};
 
@@ -124,7 +124,7 @@ mod tests {
             };
             list.registration(session, &name(gateway), Generation(1)).entry
         });
-        let whereabouts: Whereabouts = entries.into_iter().collect();
+        let whereabouts: SessionLocations = entries.into_iter().collect();
         assert_eq!(whereabouts.by_node().count(), 0);
         let (_, to) = whereabouts.by_data_center().next().unwrap();
         let (queues, content) = (ForeignSessions::default(), Relayed::Presence(vec![0; 60].into()));

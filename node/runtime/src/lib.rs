@@ -4,7 +4,6 @@
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 pub mod backlog;
-pub mod board;
 pub mod clock;
 pub mod coalescing;
 pub mod databases;
@@ -13,6 +12,7 @@ pub mod engine;
 pub mod engine_task;
 pub mod expiring;
 pub mod foreign_sessions;
+pub mod health;
 pub mod listener;
 pub mod log_limit;
 pub mod metrics;

@@ -2,7 +2,7 @@
 
 mod unconfirmed;
 
-use crate::recent::{Recent, RecentFigures};
+use crate::recent::{Recent, RecentStats};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -140,9 +140,9 @@ impl Metrics {
     }
 
     /// Returns the rate and latency of a database's recent group commits.
-    pub fn commits(&self, database: &DatabaseName, now: Instant) -> RecentFigures {
+    pub fn commits(&self, database: &DatabaseName, now: Instant) -> RecentStats {
         let recent = self.commits.read().get(database).cloned();
-        recent.map_or_else(RecentFigures::default, |recent| recent.figures(now))
+        recent.map_or_else(RecentStats::default, |recent| recent.figures(now))
     }
 
     /// Counts a request that the limit with this configuration key rejected.
@@ -261,6 +261,6 @@ mod tests {
         let later = Instant::now() + Duration::from_secs(2);
         let p99 = metrics.commits(&slow, later).p99_milliseconds.unwrap();
         assert!((40.0..50.0).contains(&p99), "{p99}");
-        assert_eq!(metrics.commits(&quick, later), RecentFigures::default());
+        assert_eq!(metrics.commits(&quick, later), RecentStats::default());
     }
 }

@@ -13,7 +13,7 @@ const LONGEST_MICROS: u64 = 60_000_000;
 
 /// Statistics over the window.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct RecentFigures {
+pub struct RecentStats {
     pub per_second: f64,
     /// `None` if there were no events.
     pub p99_milliseconds: Option<f64>,
@@ -64,11 +64,11 @@ impl Recent {
     }
 
     /// Returns the statistics of the last complete seconds. The window is shorter just after startup.
-    pub fn figures(&self, now: Instant) -> RecentFigures {
+    pub fn figures(&self, now: Instant) -> RecentStats {
         let present = self.number(now);
         let span = present.min(WINDOW_SECONDS);
         if span == 0 {
-            return RecentFigures::default();
+            return RecentStats::default();
         }
         let mut sum = histogram();
         for second in self.seconds.lock().iter() {
@@ -76,7 +76,7 @@ impl Recent {
                 sum += &second.micros;
             }
         }
-        RecentFigures {
+        RecentStats {
             per_second: sum.len() as f64 / span as f64,
             p99_milliseconds: (!sum.is_empty()).then(|| sum.value_at_quantile(0.99) as f64 / 1_000.0),
         }
@@ -105,7 +105,7 @@ mod tests {
     fn rate_and_p99_are_those_of_the_last_whole_seconds() {
         let start = Instant::now();
         let recent = Recent::new(start);
-        assert_eq!(recent.figures(start), RecentFigures::default());
+        assert_eq!(recent.figures(start), RecentStats::default());
         for number in 0..100 {
             let took = Duration::from_millis(if number < 98 { 4 } else { 80 });
             recent.record(took, later(start, number));
@@ -125,7 +125,7 @@ mod tests {
         recent.record(Duration::from_millis(1), start);
         recent.record(Duration::from_millis(1), later(start, 11_000));
         assert_eq!(recent.figures(later(start, 12_000)).per_second, 0.1);
-        assert_eq!(recent.figures(later(start, 40_000)), RecentFigures::default());
+        assert_eq!(recent.figures(later(start, 40_000)), RecentStats::default());
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! The handles that the layers above use, and presence lookups across the cluster.
 
-use crate::board::Board;
 use crate::databases::Databases;
 use crate::datacenters::DataCenters;
 use crate::engine::Engine;
 use crate::foreign_sessions::ForeignSessions;
+use crate::health::HealthRegistry;
 use crate::metrics::Metrics;
 use crate::peers::{Peers, ToPeer};
-use crate::session::{Input, LocalAccounts, Relayed, SessionTable, Whereabouts};
+use crate::session::{Input, LocalAccounts, Relayed, SessionLocations, SessionTable};
 use crate::streams::Streams;
 use arc_swap::ArcSwap;
 use std::borrow::Borrow;
@@ -64,7 +64,7 @@ pub struct Handles {
     pub ids: IdScheme,
     /// The device classes that share a cursor.
     pub session_cursors: CursorSets,
-    pub board: Arc<Board>,
+    pub health: Arc<HealthRegistry>,
     pub metrics: Arc<Metrics>,
     pub local_accounts: LocalAccounts,
     pub sessions: Arc<SessionTable>,
@@ -221,7 +221,7 @@ impl Runtime {
 
     /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node. Delivery is
     /// best effort.
-    pub fn relay(&self, to: &Whereabouts, without: &[SessionId], relayed: &Arc<Relayed>) {
+    pub fn relay(&self, to: &SessionLocations, without: &[SessionId], relayed: &Arc<Relayed>) {
         for (node, sessions) in to.by_node() {
             let sessions = sessions.iter().filter(|session| !without.contains(session));
             self.relay_to_node(node, sessions.copied(), relayed);

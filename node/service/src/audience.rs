@@ -8,7 +8,7 @@ use tim_core::conversation::Standing;
 use tim_core::id::RoomId;
 use tim_core::time::Moment;
 use tim_node_runtime::expiring::ExpiringCache;
-use tim_node_runtime::session::Whereabouts;
+use tim_node_runtime::session::SessionLocations;
 use tim_node_runtime::{Runtime, clock};
 use tokio::sync::OnceCell;
 
@@ -27,7 +27,7 @@ pub(crate) struct Audiences(ExpiringCache<RoomId, Arc<OnceCell<Audience>>>);
 pub(crate) struct Audience {
     /// When the lookup began.
     pub(crate) since: Moment,
-    pub(crate) sessions: Arc<Whereabouts>,
+    pub(crate) sessions: Arc<SessionLocations>,
 }
 
 impl Default for Audiences {
@@ -49,9 +49,9 @@ impl Audiences {
 
 async fn find(runtime: &Runtime, room: &RoomId, members: u32) -> Result<Audience, Error> {
     let since = clock::now();
-    let _turn = runtime.databases.turn_for(members).await;
+    let _turn = runtime.databases.member_list_permit(members).await;
     let members = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
-    let mut sessions = Whereabouts::default();
+    let mut sessions = SessionLocations::default();
     for some in members.chunks(LOOKED_UP_AT_ONCE) {
         let found = runtime.look_up_all(some.to_vec()).await;
         sessions.extend(found.into_iter().flat_map(|(_, sessions)| sessions));

@@ -178,7 +178,10 @@ impl Service {
 
     /// Fails fast while the conversation's database is down.
     pub(crate) fn if_available(&self, draft: Draft) -> Result<Draft, Error> {
-        let trouble = self.runtime.databases.trouble_of(&draft.submission.conversation);
+        let trouble = self
+            .runtime
+            .databases
+            .write_error_of(&draft.submission.conversation);
         trouble.map_or(Ok(draft), |report| Err(report.into()))
     }
 }

@@ -156,7 +156,7 @@ impl Outbox {
 
     /// Runs a step and updates `waiting`. Returns `None` if the database cannot be read or the consumer cannot try.
     async fn step(&self, step: Step<Position>, waiting: &mut Waiting) -> Option<Outcome<Position>> {
-        if self.runtime.databases.trouble_at(&self.database).is_some() {
+        if self.runtime.databases.error_at(&self.database).is_some() {
             // The database's outage is reported elsewhere.
             return None;
         }

@@ -61,7 +61,7 @@ impl Push {
             requests: Semaphore::new(runtime.config.push.requests_max as usize),
             failures: LogLimit::default(),
             rejections: LogLimit::default(),
-            health: Arc::new(Health::new(Arc::clone(&runtime.board))),
+            health: Arc::new(Health::new(Arc::clone(&runtime.health))),
         };
         let configured = providers.names().into_iter().filter_map(Provider::named);
         Ok(Self {
@@ -113,7 +113,7 @@ impl Push {
         let databases = &self.runtime.databases;
         let is_served = self.is_enabled()
             && crate::outbox::is_our_turn(&self.runtime, name)
-            && databases.trouble_at(name).is_none();
+            && databases.error_at(name).is_none();
         databases.store().database(name).ok().filter(|_| is_served)
     }
 }

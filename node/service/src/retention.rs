@@ -89,7 +89,7 @@ async fn scan(runtime: Arc<Runtime>, stats: Arc<ScanStats>, name: DatabaseName, 
     let mut position = None;
     loop {
         if !runtime.owns(&[b"retention\0", name.as_bytes()].concat())
-            || runtime.databases.trouble_at(&name).is_some()
+            || runtime.databases.error_at(&name).is_some()
         {
             position = None;
             tokio::time::sleep(POLL_INTERVAL).await;

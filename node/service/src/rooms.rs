@@ -265,7 +265,7 @@ impl Service {
     #[crate::boxed]
     pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
         let count = self.room_of_member(room, viewer).await?.members;
-        let _turn = self.runtime.databases.turn_for(count).await;
+        let _turn = self.runtime.databases.member_list_permit(count).await;
         Ok(self
             .runtime
             .databases

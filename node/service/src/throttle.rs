@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_config::NodeConfig;
 use tim_core::id::{AccountId, DeviceClass};
-use tim_core::rate::{Meter, Rate, TooFast};
+use tim_core::rate::{Meter, Rate, RateLimited};
 use tim_core::time::Moment;
 use tim_node_runtime::expiring::ExpiringCache;
 
@@ -56,7 +56,7 @@ impl Throttle {
         session: &mut Meter,
         account: &mut Meter,
         now: Moment,
-    ) -> Result<(), (&Limit, TooFast)> {
+    ) -> Result<(), (&Limit, RateLimited)> {
         let mut unmetered = Meter::default();
         let mut shared = self.node.1.map(|_| self.meter.lock());
         let node = shared.as_deref_mut().unwrap_or(&mut unmetered);

@@ -75,7 +75,7 @@ impl Service {
         let conversation = placement::direct_conversation(from, to);
         let state = self.runtime.databases.conversation_state(&conversation).await?;
         if vouched {
-            return Ok(conversation::may_send_as_vouched(&state, from, to)?);
+            return Ok(conversation::may_send_preauthorised(&state, from, to)?);
         }
         if let Err(refusal) = conversation::may_send_between(&state, from, to) {
             self.accounts.require(to).await?;

@@ -27,9 +27,9 @@ use tim_node_border::federation::Federation;
 use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
 use tim_node_network::{Listening, Network};
-use tim_node_runtime::board::Board;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::{DataCenters, Phase};
+use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::listener::ListenersTls;
 use tim_node_runtime::peers::Peers;
 use tim_node_runtime::session::{LocalAccounts, SessionTable};
@@ -72,13 +72,13 @@ impl Sockets {
 async fn begin_trust(
     config: &NodeConfig,
     name: &NodeName,
-    board: &Arc<Board>,
+    health: &Arc<HealthRegistry>,
     (tls, supervisor): (&ListenersTls, &mut Supervisor),
 ) -> (Trust, Arc<ArcSwap<KeyRing>>, StorageKeys) {
-    let (reloader, keys) = secrets(config, name, board).await;
+    let (reloader, keys) = secrets(config, name, health).await;
     let (trust, ring) = (reloader.trust(), reloader.keys());
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
-    tls.begin(&trust, reload_interval, board, supervisor);
+    tls.begin(&trust, reload_interval, health, supervisor);
     watch_files(reloader, reload_interval, supervisor.stop().token());
     (trust, ring, keys)
 }
@@ -87,15 +87,15 @@ async fn begin_trust(
 pub(super) async fn build(
     config: NodeConfig,
     sockets: Sockets,
-    board: Arc<Board>,
+    health: Arc<HealthRegistry>,
     (tls, supervisor): (&ListenersTls, &mut Supervisor),
 ) -> anyhow::Result<Arc<Layers>> {
     let name = NodeName::new(&config.node.name).context("node.name")?;
-    let (trust, ring, keys) = begin_trust(&config, &name, &board, (tls, supervisor)).await;
+    let (trust, ring, keys) = begin_trust(&config, &name, &health, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
     let password_tags = keys.password_tags().clone();
     let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;
-    let databases = databases(&config, keys, &board)?;
+    let databases = databases(&config, keys, &health)?;
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
     let data_centers = DataCenters::new(&config.data_center).map(Arc::new);
@@ -107,7 +107,7 @@ pub(super) async fn build(
     let control = open_control(&config, &name, &links, &membership).await?;
     let (runtime, inputs, stream_inputs) = runtime(
         (config, name, addresses),
-        board,
+        health,
         databases,
         data_centers,
         (&links, members),
@@ -162,7 +162,7 @@ pub(super) async fn build(
 /// Creates the runtime's handles, and the receiving ends of the engine's and the streams' queues.
 fn runtime(
     (config, name, addresses): (NodeConfig, NodeName, Addresses),
-    board: Arc<Board>,
+    health: Arc<HealthRegistry>,
     databases: Arc<Databases>,
     data_centers: Option<Arc<DataCenters>>,
     (links, members): (&Links, watch::Receiver<Arc<Members>>),
@@ -184,7 +184,7 @@ fn runtime(
         databases,
         name,
         config,
-        board,
+        health,
         engine,
         streams,
         members,
@@ -215,7 +215,7 @@ async fn network(
     runtime: &Arc<Runtime>,
     listening: Option<Listening>,
 ) -> Result<Option<Arc<Network>>, Report> {
-    let identity = federation_identity(&runtime.config, &runtime.board).await;
+    let identity = federation_identity(&runtime.config, &runtime.health).await;
     let Some((identity, listening)) = identity.zip(listening) else {
         return Ok(None);
     };
@@ -253,8 +253,12 @@ fn own_generation(
     members
 }
 
-fn databases(config: &NodeConfig, keys: StorageKeys, board: &Arc<Board>) -> anyhow::Result<Arc<Databases>> {
-    let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(board));
+fn databases(
+    config: &NodeConfig,
+    keys: StorageKeys,
+    health: &Arc<HealthRegistry>,
+) -> anyhow::Result<Arc<Databases>> {
+    let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
     Ok(Arc::new(databases))
 }
 

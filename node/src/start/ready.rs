@@ -9,8 +9,8 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::membership::MemberState;
 use tim_core::map::PartitionMap;
 use tim_node_border::link;
-use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::engine;
+use tim_node_runtime::health::{Component, Effect};
 
 /// A node without a partition map starts with the databases that are open after this time.
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
@@ -52,8 +52,8 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
 }
 
 fn say(node: &Layers, what: &str) {
-    node.board.raise(
-        Place::Start,
+    node.health.raise(
+        Component::Start,
         Effect::NotReady,
         Report::new(&causes::STARTING, what),
     );
@@ -69,7 +69,9 @@ async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
         if opened.borrow_and_update().len() >= all {
             match node.databases.founding_map().await {
                 Ok(map) => return Arc::new(map),
-                Err(error) => node.board.raise(Place::Start, Effect::NotReady, error.report()),
+                Err(error) => node
+                    .health
+                    .raise(Component::Start, Effect::NotReady, error.report()),
             }
         } else if begun.elapsed() >= PARTIAL_AFTER
             && let Some(map) = node.databases.partial_map(&node.databases.map()).await

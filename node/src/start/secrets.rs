@@ -7,37 +7,41 @@ use tim_cluster::tls::{PeerIdentity, TrustFiles, TrustReloader};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_node_network::Identity;
-use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_store::StorageKeys;
 
 /// Waits for the certificates and keys, and returns them.
 pub(super) async fn secrets(
     config: &NodeConfig,
     name: &NodeName,
-    board: &Board,
+    health: &HealthRegistry,
 ) -> (TrustReloader, StorageKeys) {
-    let reloader = wait_for(board, Place::Trust, || trust(config, name)).await;
+    let reloader = wait_for(health, Component::Trust, || trust(config, name)).await;
     let (file, retired) = (&config.trust.storage_key_file, config.trust.retired_storage_keys);
-    let keys = wait_for(board, Place::Trust, || storage_key::load(file, retired)).await;
+    let keys = wait_for(health, Component::Trust, || storage_key::load(file, retired)).await;
     (reloader, keys)
 }
 
 /// Waits for the cluster's key if the section `[federation]` is present.
-pub(super) async fn federation_identity(config: &NodeConfig, board: &Board) -> Option<Identity> {
+pub(super) async fn federation_identity(config: &NodeConfig, health: &HealthRegistry) -> Option<Identity> {
     let federation = Some(&config.federation).filter(|federation| federation.is_enabled())?;
     let load = || Identity::load(&federation.network, &federation.key_file);
-    Some(wait_for(board, Place::Trust, load).await)
+    Some(wait_for(health, Component::Trust, load).await)
 }
 
 /// Retries `attempt` until it succeeds, and reports its failure as a health problem meanwhile.
-async fn wait_for<T>(board: &Board, place: Place, attempt: impl Fn() -> Result<T, Report>) -> T {
+async fn wait_for<T>(
+    health: &HealthRegistry,
+    place: Component,
+    attempt: impl Fn() -> Result<T, Report>,
+) -> T {
     loop {
         match attempt() {
             Ok(value) => {
-                board.clear(&place);
+                health.clear(&place);
                 return value;
             }
-            Err(report) => board.raise(place.clone(), Effect::NotReady, report),
+            Err(report) => health.raise(place.clone(), Effect::NotReady, report),
         }
         tokio::time::sleep(RETRY).await;
     }

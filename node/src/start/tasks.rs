@@ -49,7 +49,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         sessions: Arc::clone(&node.sessions),
         databases: Arc::clone(&node.databases),
         peers: Arc::clone(&node.peers),
-        comings: node.presence_notifier.clone(),
+        departures: node.presence_notifier.clone(),
         metrics: Arc::clone(&node.metrics),
         limits: node.config.limits.clone(),
         devices: device_limits(&node.config.sessions),
@@ -181,7 +181,7 @@ fn run_redis_presence(
         config: config.clone(),
         keys,
         engine: node.engine.clone(),
-        board: Arc::clone(&node.board),
+        health: Arc::clone(&node.health),
     };
     supervisor.run("presence store", redis_presence::run(parts, inputs));
     Some(handle)

@@ -34,7 +34,7 @@ pub struct BlockQuery {
     /// Only blocks that are active at this time, in Unix milliseconds.
     pub now_ms: i64,
     /// Only blocks that were set after this time, by the clock of the node that set them. 0 selects all.
-    pub said_after_ms: i64,
+    pub set_after_ms: i64,
     /// The start of the page; `None` for the first.
     pub after: Option<BlockCursor>,
 }
@@ -222,7 +222,7 @@ impl Transaction {
             after.slot.into(),
             after.account.to_vec().into(),
             query.now_ms.into(),
-            query.said_after_ms.into(),
+            query.set_after_ms.into(),
         ];
         let rows = self
             .rows(summary("SELECT", ACCOUNT_BLOCK.name), &text, values)

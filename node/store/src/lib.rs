@@ -83,11 +83,11 @@ pub use load::{EntriesAfter, Position, PositionQuery};
 pub use member_state::{MAX_RECEIPTS, MemberStateId, MemberStateOutcome, ReceiptPage};
 pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 pub use outbox::{
-    Announce, Event, Happened, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomNews,
+    Announce, Event, EventBody, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomEvent,
 };
 pub use peer::{DIRECTORY_PEERS_ID, Peer};
 pub use repartition::step_result;
-pub use retention::{Keep, Retention, WalkCursor, Walked};
+pub use retention::{Keep, Retention, RetentionCursor, TrimmedPage};
 pub use room::StandingQuery;
 pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
 #[cfg(feature = "planted-bugs")]

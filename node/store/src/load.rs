@@ -5,7 +5,7 @@
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{
-    ConversationState, Entry, MemberCursor, Prefix, Relations, SettledNotices, Windows, newcomers_cursor,
+    ConversationState, Entry, MemberCursor, Prefix, Relations, SettledNotices, Windows, initial_cursor,
     starting_cursor,
 };
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
@@ -72,12 +72,12 @@ impl Position {
         }
     }
 
-    /// Returns the starting cursor of a class at its first login; see [`newcomers_cursor`].
+    /// Returns the starting cursor of a class at its first login; see [`initial_cursor`].
     #[must_use]
-    pub fn newcomers_cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
+    pub fn initial_cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
         match self.has_cursor(class) {
             true => starting_cursor(&self.cursors, account, class),
-            false => newcomers_cursor(&self.cursors, account, class).max(self.floor()),
+            false => initial_cursor(&self.cursors, account, class).max(self.floor()),
         }
     }
 

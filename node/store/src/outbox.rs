@@ -76,7 +76,7 @@ impl MessageChange {
 }
 
 impl Announce {
-    fn of(self, conversation: &ConversationId, stored: &Stored<'_>) -> Option<Happened> {
+    fn of(self, conversation: &ConversationId, stored: &Stored<'_>) -> Option<EventBody> {
         let entry = || Entry {
             body: if self.content {
                 stored.entry.body.clone()
@@ -86,7 +86,7 @@ impl Announce {
             ..stored.entry.clone()
         };
         if let Some((change, target)) = MessageChange::of(stored.submission.operation) {
-            return self.changes.include(change).then(|| Happened::MessageChanged {
+            return self.changes.include(change).then(|| EventBody::MessageChanged {
                 change,
                 target,
                 room: stored.room.map(|room| room.id.clone()),
@@ -95,20 +95,22 @@ impl Announce {
             });
         }
         match (stored.entry.kind, stored.submission.operation, stored.room) {
-            (EntryKind::Message | EntryKind::Application, _, _) if self.messages => Some(Happened::Message {
-                conversation: *conversation,
-                to: stored.submission.peer.clone(),
-                entry: entry(),
-            }),
+            (EntryKind::Message | EntryKind::Application, _, _) if self.messages => {
+                Some(EventBody::Message {
+                    conversation: *conversation,
+                    to: stored.submission.peer.clone(),
+                    entry: entry(),
+                })
+            }
             (EntryKind::RoomMessage | EntryKind::RoomApplication, _, Some(room)) if self.messages => {
-                Some(Happened::RoomMessage {
+                Some(EventBody::RoomMessage {
                     room: room.id.clone(),
                     entry: entry(),
                 })
             }
-            (_, Operation::Room(operation), Some(room)) if self.rooms => Some(Happened::RoomChanged {
+            (_, Operation::Room(operation), Some(room)) if self.rooms => Some(EventBody::RoomChanged {
                 room: room.id.clone(),
-                change: RoomNews::of(operation, stored.moves)?,
+                change: RoomEvent::of(operation, stored.moves)?,
                 by: stored.submission.sender.clone(),
             }),
             _ => None,
@@ -135,7 +137,7 @@ impl Recipient {
 
 /// The content of an event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Happened {
+pub enum EventBody {
     /// A message was stored.
     Message {
         conversation: ConversationId,
@@ -156,7 +158,7 @@ pub enum Happened {
     /// A room has changed.
     RoomChanged {
         room: RoomId,
-        change: RoomNews,
+        change: RoomEvent,
         /// The account that changed it.
         by: AccountId,
     },
@@ -175,7 +177,7 @@ pub enum Happened {
     },
 }
 
-impl Happened {
+impl EventBody {
     /// Returns the entry of an event about a message.
     pub fn entry_mut(&mut self) -> Option<&mut Entry> {
         match self {
@@ -215,7 +217,7 @@ struct StoredEntry {
 
 /// A change to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RoomNews {
+pub enum RoomEvent {
     Created,
     /// Its profile, managers or founder have changed.
     Modified,
@@ -224,7 +226,7 @@ pub enum RoomNews {
     Left(AccountId),
 }
 
-impl RoomNews {
+impl RoomEvent {
     fn of(operation: RoomOperation, moves: Option<&RoomMove>) -> Option<Self> {
         match (operation, moves) {
             (RoomOperation::Create, _) => Some(Self::Created),
@@ -253,7 +255,7 @@ pub struct Event {
     /// When it happened, in Unix nanoseconds.
     pub at_ns: i64,
     /// `None` if the row is damaged or was written by a newer version.
-    pub happened: Option<Happened>,
+    pub happened: Option<EventBody>,
     slot: Slot,
 }
 
@@ -307,7 +309,7 @@ impl Database {
         id: [u8; 16],
         target: i64,
         at_ns: i64,
-        happened: &Happened,
+        happened: &EventBody,
     ) -> Result<Row, StoreError> {
         let sealed = match happened.mid() {
             None => self.encrypt(place(&[&id]), happened)?,
@@ -386,7 +388,7 @@ impl Database {
         // One damaged row must not make the rows around it unreadable.
         let happened = self.open_sealed(place(&[&id]), sealed).ok().and_then(|plain| {
             let mut fields = Fields(&plain);
-            let mut happened: Happened = fields.required().ok()?;
+            let mut happened: EventBody = fields.required().ok()?;
             if let Some(entry) = happened.entry_mut() {
                 entry.mid = fields.added().ok()?;
             }

@@ -74,18 +74,18 @@ impl Retention {
 
 /// Where the next page of a scan begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WalkCursor {
+pub struct RetentionCursor {
     slot: i32,
     conversation: RowKey,
 }
 
 /// The result of one page of a scan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Walked {
+pub struct TrimmedPage {
     /// The number of deleted entries.
     pub removed: u64,
     /// Where the next page begins; `None` after the last.
-    pub next: Option<WalkCursor>,
+    pub next: Option<RetentionCursor>,
     /// The conversations that are left to [`Database::trim_waiting`].
     pub waiting: Vec<Waiting>,
 }
@@ -120,17 +120,17 @@ impl Database {
     pub async fn trim_page(
         &self,
         retention: &Retention,
-        behind: Option<WalkCursor>,
+        behind: Option<RetentionCursor>,
         now_ns: i64,
-    ) -> Result<Walked, StoreError> {
+    ) -> Result<TrimmedPage, StoreError> {
         let (candidates, expired, next) = self
             .transact(Access::Read, async |transaction| {
                 transaction.candidates(retention, behind, now_ns).await
             })
             .await?;
-        let mut walked = Walked {
+        let mut walked = TrimmedPage {
             next,
-            ..Walked::default()
+            ..TrimmedPage::default()
         };
         for candidate in candidates {
             match candidate.addresses {
@@ -217,9 +217,9 @@ impl Transaction {
     async fn candidates(
         &self,
         retention: &Retention,
-        behind: Option<WalkCursor>,
+        behind: Option<RetentionCursor>,
         now_ns: i64,
-    ) -> Result<(Vec<Candidate>, Vec<Retained>, Option<WalkCursor>), StoreError> {
+    ) -> Result<(Vec<Candidate>, Vec<Retained>, Option<RetentionCursor>), StoreError> {
         let all = SlotRange {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
@@ -419,7 +419,7 @@ impl Transaction {
 }
 
 /// Returns where the log of an encrypted conversation begins, once it has lost entries.
-fn retained(row: &QueryResult, of: WalkCursor, now_ns: i64) -> Result<Option<Retained>, sea_orm::DbErr> {
+fn retained(row: &QueryResult, of: RetentionCursor, now_ns: i64) -> Result<Option<Retained>, sea_orm::DbErr> {
     let next = row.try_get_by_index::<i64>(2)? + 1;
     let retained = Retained {
         slot: Slot(of.slot.cast_unsigned()),
@@ -437,8 +437,8 @@ fn candidate(
     row: &QueryResult,
     retention: &Retention,
     now_ns: i64,
-) -> Result<(WalkCursor, Option<(Candidate, Oldest)>), sea_orm::DbErr> {
-    let cursor = WalkCursor {
+) -> Result<(RetentionCursor, Option<(Candidate, Oldest)>), sea_orm::DbErr> {
+    let cursor = RetentionCursor {
         slot: row.try_get_by_index(0)?,
         conversation: read::key(row, 1)?,
     };

@@ -48,7 +48,7 @@ use report::{Figures, Setting};
 use server_load::ServerLoad;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use strangers::Strangers;
+use strangers::UnauthenticatedConnections;
 use tim_catalogue::command_line;
 use tim_client::{Address, Options, Server};
 use tim_local::directory::ClusterDirectory;
@@ -89,7 +89,8 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
     let bench = Bench::of(arguments, terminal, place)?;
     let server = ServerLoad::new(bench.pids.clone());
     let progress = tokio::spawn(say_progress(terminal.clone(), Arc::clone(&bench.live)));
-    let strangers = Strangers::come(arguments.strangers, &bench.addresses, &bench.live).await;
+    let strangers =
+        UnauthenticatedConnections::come(arguments.strangers, &bench.addresses, &bench.live).await;
     let measured = match arguments.load {
         BenchLoad::Direct => direct::run(&bench, &server).await,
         BenchLoad::Relay => relay::run(&bench, &server).await,

@@ -29,11 +29,11 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use exit::Exit;
 use failure::{Failure, Outcome};
 use std::process::ExitCode;
-use terminal::{ColourChoice, Surroundings, Terminal};
+use terminal::{Capabilities, ColourChoice, Terminal};
 
 /// Parses the process's arguments, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
-    let surroundings = Surroundings::of_process();
+    let surroundings = Capabilities::of_process();
     let program = std::env::args().next().unwrap_or_default();
     let plain = Terminal::new(surroundings.clone(), ColourChoice::Auto);
     if arguments::is_kubectl_completion(&program) {

@@ -10,7 +10,7 @@ mod glyphs;
 mod others;
 mod paint;
 
-pub use others::of_others;
+pub use others::sanitize;
 pub use paint::{Colour, Painted, width};
 
 use std::io::{self, IsTerminal, Write};
@@ -29,7 +29,7 @@ pub enum ColourChoice {
 
 /// The terminal's capabilities. They are captured once, so that tests can inject others.
 #[derive(Debug, Clone, Default)]
-pub struct Surroundings {
+pub struct Capabilities {
     /// Standard output is a terminal.
     pub output_is_terminal: bool,
     /// Standard error is a terminal.
@@ -42,7 +42,7 @@ pub struct Surroundings {
     pub unicode: bool,
 }
 
-impl Surroundings {
+impl Capabilities {
     /// Detects them from the process's streams and environment.
     pub fn of_process() -> Self {
         let variable = |name: &str| std::env::var(name).unwrap_or_default();
@@ -66,12 +66,12 @@ impl Surroundings {
 /// Standard output and standard error, with their capabilities.
 #[derive(Debug, Clone)]
 pub struct Terminal {
-    surroundings: Surroundings,
+    surroundings: Capabilities,
     colour: ColourChoice,
 }
 
 impl Terminal {
-    pub fn new(surroundings: Surroundings, colour: ColourChoice) -> Self {
+    pub fn new(surroundings: Capabilities, colour: ColourChoice) -> Self {
         Self { surroundings, colour }
     }
 
@@ -204,16 +204,16 @@ fn write_line(stream: &mut impl Write, line: &str) {
 mod tests {
     use super::*;
 
-    fn terminal(surroundings: Surroundings, colour: ColourChoice) -> Terminal {
+    fn terminal(surroundings: Capabilities, colour: ColourChoice) -> Terminal {
         Terminal::new(surroundings, colour)
     }
 
-    fn on_terminal() -> Surroundings {
-        Surroundings {
+    fn on_terminal() -> Capabilities {
+        Capabilities {
             output_is_terminal: true,
             error_is_terminal: true,
             unicode: true,
-            ..Surroundings::default()
+            ..Capabilities::default()
         }
     }
 
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(shown(on_terminal(), ColourChoice::Never), "serving");
         assert_eq!(
             shown(
-                Surroundings {
+                Capabilities {
                     no_colour: true,
                     ..on_terminal()
                 },
@@ -235,7 +235,7 @@ mod tests {
         );
         assert_eq!(
             shown(
-                Surroundings {
+                Capabilities {
                     dumb: true,
                     ..on_terminal()
                 },
@@ -243,7 +243,7 @@ mod tests {
             ),
             "serving"
         );
-        let piped = Surroundings {
+        let piped = Capabilities {
             error_is_terminal: false,
             ..on_terminal()
         };
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn without_unicode_only_ascii_is_written() {
-        let plain = Surroundings {
+        let plain = Capabilities {
             unicode: false,
             ..on_terminal()
         };

@@ -13,7 +13,7 @@ use tim_plan::observed::Dsn;
 
 /// A database and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct DatabaseLocation {
     pub name: String,
     pub location: Location,
 }
@@ -31,7 +31,7 @@ pub enum Location {
     KeyMissing,
 }
 
-impl Place {
+impl DatabaseLocation {
     /// Returns the engine's display name, or `unknown`.
     pub fn kind(&self) -> &'static str {
         self.known_kind().unwrap_or("unknown")
@@ -66,7 +66,7 @@ impl Place {
 }
 
 /// Converts the databases to the planner's form.
-pub fn as_observed(places: &[Place]) -> BTreeMap<String, Dsn> {
+pub fn as_observed(places: &[DatabaseLocation]) -> BTreeMap<String, Dsn> {
     places
         .iter()
         .map(|place| (place.name.clone(), place.dsn()))
@@ -81,7 +81,7 @@ pub fn places(
     store: &ObjectStore,
     directory: &ClusterDirectory,
     cluster: &TimCluster,
-) -> Result<Vec<Place>, ObjectError> {
+) -> Result<Vec<DatabaseLocation>, ObjectError> {
     Ok(resolve(store, directory, cluster)?
         .into_iter()
         .map(|(place, _)| place)
@@ -97,7 +97,7 @@ pub fn write(
     store: &ObjectStore,
     directory: &ClusterDirectory,
     usage: &Usage<'_>,
-) -> Result<Vec<Place>, ObjectError> {
+) -> Result<Vec<DatabaseLocation>, ObjectError> {
     let previous = parse_list(&read_optional(&directory.database_list())?.unwrap_or_default());
     let list = usage.list(&previous);
     let mut resolved = resolve(store, directory, usage.cluster)?;
@@ -136,11 +136,11 @@ fn retained(directory: &ClusterDirectory, name: &str) -> Result<Resolved, Object
         None => Location::KeyMissing,
     };
     let name = name.to_owned();
-    Ok((Place { name, location }, dsn))
+    Ok((DatabaseLocation { name, location }, dsn))
 }
 
 /// A database and its DSN, if there is one.
-type Resolved = (Place, Option<Vec<u8>>);
+type Resolved = (DatabaseLocation, Option<Vec<u8>>);
 
 fn resolve(
     store: &ObjectStore,
@@ -166,7 +166,7 @@ fn resolve(
                 Some(scheme) => Location::Elsewhere { scheme },
             };
             Ok((
-                Place {
+                DatabaseLocation {
                     name: database.name.clone(),
                     location,
                 },
@@ -181,7 +181,7 @@ fn in_file(directory: &ClusterDirectory, name: &str) -> Result<Resolved, ObjectE
     let absolute = std::path::absolute(&path).map_err(FileError::at(&path))?;
     let dsn = format!("sqlite://{}", absolute.display());
     Ok((
-        Place {
+        DatabaseLocation {
             name: name.to_owned(),
             location: Location::File(path),
         },
@@ -197,7 +197,7 @@ fn scheme_of(dsn: &[u8]) -> String {
 
 /// The additional configuration from `spec.config.secretRefs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FurtherConfiguration {
+pub struct ExtraConfiguration {
     /// The content hash by `NAME/KEY`, or `None` if the Secret or key is missing.
     pub hashes: BTreeMap<String, Option<String>>,
     /// The files that nodes read after node.toml, in order.
@@ -212,8 +212,8 @@ pub fn write_config_secrets(
     store: &ObjectStore,
     directory: &ClusterDirectory,
     cluster: &TimCluster,
-) -> Result<FurtherConfiguration, ObjectError> {
-    let mut further = FurtherConfiguration::default();
+) -> Result<ExtraConfiguration, ObjectError> {
+    let mut further = ExtraConfiguration::default();
     for (index, reference) in cluster.spec.config.secret_refs.iter().enumerate() {
         let secret = store.get::<Secret>(&reference.name)?;
         let content = secret
@@ -293,7 +293,7 @@ mod tests {
             store.apply(&secret, |_, _| {}).unwrap();
         }
         let places = write(&store, &directory, &without_nodes(&cluster)).unwrap();
-        let kinds: Vec<&str> = places.iter().map(Place::kind).collect();
+        let kinds: Vec<&str> = places.iter().map(DatabaseLocation::kind).collect();
         assert_eq!(kinds, ["SQLite", "PostgreSQL", "unknown"]);
         assert!(!format!("{places:?}").contains("secret"), "no DSN is shown");
         let read = |name: &str| std::fs::read_to_string(directory.dsn().join(name)).ok();

@@ -3,7 +3,7 @@
 use crate::directory::ClusterDirectory;
 use crate::exposure;
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
-use crate::node_record::{Life, Ports};
+use crate::node_record::{Ports, ProcessInstance};
 use crate::port;
 use crate::process::{ProcessId, start_detached};
 use crate::reservations::Placement;
@@ -17,7 +17,7 @@ use tim_catalogue::Report;
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::{Endpoints, with_endpoints};
-use tim_plan::node_config::{NodePlace, Surroundings, render};
+use tim_plan::node_config::{DriverSettings, NodeIdentity, render};
 
 /// A larger log is rotated when its node starts.
 const LOG_BYTES_MAX: u64 = 16 << 20;
@@ -128,7 +128,7 @@ impl Launcher {
     ) -> Result<String, LaunchError> {
         let folder = self.directory.node(node);
         let address = |name, port| exposure::address(cluster, name, port, self.is_public);
-        let surroundings = Surroundings {
+        let surroundings = DriverSettings {
             client: address(ListenerName::Client, ports.client),
             admin: port::loopback(ports.admin),
             border: address(ListenerName::Border, ports.border.unwrap_or(0)),
@@ -147,7 +147,7 @@ impl Launcher {
             s3_credentials_directory: self.directory.keys(),
             attachments_directory: Some(self.directory.attachments()),
             certificates: self.certificates.clone(),
-            node: Some(NodePlace {
+            node: Some(NodeIdentity {
                 name: node.to_owned(),
                 advertise_host: "127.0.0.1".into(),
             }),
@@ -161,7 +161,7 @@ impl Launcher {
     ///
     /// # Errors
     /// The binary or the log cannot be opened.
-    pub fn start(&self, node: &str, revision: &str) -> Result<(Child, Life), LaunchError> {
+    pub fn start(&self, node: &str, revision: &str) -> Result<(Child, ProcessInstance), LaunchError> {
         let log = self.directory.node_log(node);
         create_folder(&self.directory.logs())?;
         put_aside(&log)?;
@@ -180,7 +180,7 @@ impl Launcher {
         });
         Ok((
             child,
-            Life {
+            ProcessInstance {
                 process,
                 revision: revision.to_owned(),
                 started: Timestamp::now(),
@@ -192,7 +192,7 @@ impl Launcher {
 /// Returns why the spec yields no valid configuration, if so.
 pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
     let nowhere = port::loopback(0);
-    let surroundings = Surroundings {
+    let surroundings = DriverSettings {
         client: nowhere,
         admin: nowhere,
         border: nowhere,

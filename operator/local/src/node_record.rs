@@ -35,14 +35,14 @@ impl Ports {
 /// One instance of a node's process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Life {
+pub struct ProcessInstance {
     pub process: ProcessId,
     /// The revision that it was started with.
     pub revision: String,
     pub started: Timestamp,
 }
 
-impl Life {
+impl ProcessInstance {
     /// Returns the instance's ID, the counterpart of a pod's UID.
     pub fn uid(&self) -> String {
         format!("{}-{}", self.process.pid, self.process.start_ticks)
@@ -67,7 +67,7 @@ pub struct NodeRecord {
     #[serde(default)]
     pub trouble: Option<(String, String)>,
     /// The last known process instance.
-    pub life: Option<Life>,
+    pub life: Option<ProcessInstance>,
 }
 
 impl NodeRecord {
@@ -90,7 +90,7 @@ impl NodeRecord {
     }
 
     /// Returns the process instance if it is still running.
-    pub fn living(&self) -> Option<&Life> {
+    pub fn living(&self) -> Option<&ProcessInstance> {
         self.life.as_ref().filter(|life| life.process.is_alive())
     }
 

@@ -19,7 +19,7 @@ const INTERVAL_CALM: Duration = Duration::from_millis(500);
 
 /// A node instance to poll.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Asked {
+pub struct PollTarget {
     pub node: String,
     /// Identifies the instance. Responses of an earlier one are discarded.
     pub uid: String,
@@ -28,7 +28,7 @@ pub struct Asked {
 
 /// A node's latest response, and when it arrived.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct StatusResponse {
     pub reply: StatusReply,
     pub at: Instant,
 }
@@ -36,8 +36,8 @@ pub struct Answer {
 /// Polls nodes in the background.
 pub struct Poller {
     controls: Arc<Controls>,
-    answers: Arc<Mutex<HashMap<String, Answer>>>,
-    tasks: HashMap<Asked, JoinHandle<()>>,
+    answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
+    tasks: HashMap<PollTarget, JoinHandle<()>>,
     news: Arc<Notify>,
 }
 
@@ -53,7 +53,7 @@ impl Poller {
     }
 
     /// Replaces the set of polled instances.
-    pub fn watch(&mut self, wanted: &[Asked]) {
+    pub fn watch(&mut self, wanted: &[PollTarget]) {
         let answers = &self.answers;
         self.tasks.retain(|asked, task| {
             let stays = wanted.contains(asked);
@@ -77,7 +77,7 @@ impl Poller {
     }
 
     /// Returns the instance's latest response.
-    pub fn answer(&self, uid: &str) -> Option<Answer> {
+    pub fn answer(&self, uid: &str) -> Option<StatusResponse> {
         self.answers.lock().get(uid).cloned()
     }
 }
@@ -90,8 +90,8 @@ impl Drop for Poller {
 
 async fn ask(
     controls: Arc<Controls>,
-    asked: Asked,
-    answers: Arc<Mutex<HashMap<String, Answer>>>,
+    asked: PollTarget,
+    answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
     news: Arc<Notify>,
 ) {
     loop {
@@ -103,7 +103,7 @@ async fn ask(
                 }
                 answers.lock().insert(
                     asked.uid.clone(),
-                    Answer {
+                    StatusResponse {
                         reply,
                         at: Instant::now(),
                     },

@@ -160,7 +160,7 @@ fn read(directory: &LocalDirectory) -> Result<Reservations, FileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node_record::Life;
+    use crate::node_record::ProcessInstance;
     use crate::process::ProcessId;
     use serde_json::{Value, json};
     use std::net::TcpListener;
@@ -212,7 +212,7 @@ mod tests {
         let first = border("east");
         let _taken = TcpListener::bind(port::loopback(first.border.unwrap())).unwrap();
         let mut record: NodeRecord = serde_json::from_value(json!({"ports": first, "life": null})).unwrap();
-        record.life = Some(Life {
+        record.life = Some(ProcessInstance {
             process: ProcessId::own().unwrap(),
             revision: String::new(),
             started: jiff::Timestamp::UNIX_EPOCH,

@@ -13,7 +13,7 @@ use crate::directory::ClusterDirectory;
 use crate::event::Event;
 use crate::file::FileError;
 use crate::launch::{LaunchError, Launcher};
-use crate::node_record::{Life, NodeRecord};
+use crate::node_record::{NodeRecord, ProcessInstance};
 use crate::port::Claims;
 use crate::reservations::Placement;
 use nix::sys::signal::Signal;
@@ -48,7 +48,7 @@ pub struct Managed {
 
 impl Managed {
     /// Returns the current process instance.
-    pub fn life(&self) -> Option<&Life> {
+    pub fn life(&self) -> Option<&ProcessInstance> {
         self.record.life.as_ref()
     }
 

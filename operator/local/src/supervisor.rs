@@ -20,7 +20,7 @@ mod stopping;
 
 use crate::changes;
 use crate::control::Controls;
-use crate::databases::Place;
+use crate::databases::DatabaseLocation;
 use crate::directory::{ClusterDirectory, LocalDirectory};
 use crate::documents::{Source, SourceError};
 use crate::event::Event;
@@ -28,7 +28,7 @@ use crate::file::FileError;
 use crate::launch::{Launcher, program_identity};
 use crate::lock::SupervisorLock;
 use crate::objects::{ObjectError, ObjectStore};
-use crate::poller::{Asked, Poller};
+use crate::poller::{PollTarget, Poller};
 use crate::runner::Runner;
 use crate::trust::{TrustFileError, TrustFiles};
 use liveness::Liveness;
@@ -112,14 +112,14 @@ pub struct Supervisor {
     events: mpsc::Sender<Event>,
     news: Arc<Notify>,
     cluster: TimCluster,
-    places: Vec<Place>,
+    places: Vec<DatabaseLocation>,
     secrets: Secrets,
     trust_looked: Option<Instant>,
     seen: Seen,
     progress: Progress,
     recoveries: Recoveries,
     problems: Problems,
-    repartitions: repartitions::Told,
+    repartitions: repartitions::RepartitionTracker,
     plan_due: Instant,
     /// Liveness by process, and when it was last sampled.
     liveness: std::collections::BTreeMap<String, Liveness>,
@@ -188,7 +188,7 @@ impl Supervisor {
             progress: Progress::new(now),
             recoveries: Recoveries::default(),
             problems: Problems::default(),
-            repartitions: repartitions::Told::default(),
+            repartitions: repartitions::RepartitionTracker::default(),
             plan_due: now,
             liveness: std::collections::BTreeMap::new(),
             liveness_sampled: now,
@@ -308,7 +308,7 @@ impl Supervisor {
         for event in happened {
             self.say(event);
         }
-        let asked: Vec<Asked> = self.asked();
+        let asked: Vec<PollTarget> = self.asked();
         if let Some(poller) = &mut self.poller {
             poller.watch(&asked);
         }
@@ -330,10 +330,10 @@ impl Supervisor {
         }
     }
 
-    fn asked(&self) -> Vec<Asked> {
+    fn asked(&self) -> Vec<PollTarget> {
         let living = self.runner.nodes().filter_map(|node| Some((node, node.life()?)));
         living
-            .map(|(node, life)| Asked {
+            .map(|(node, life)| PollTarget {
                 node: node.name.clone(),
                 uid: life.uid(),
                 address: node.record.peer_address(),

@@ -242,7 +242,7 @@ impl TrustFiles {
         let Some(text) = read_text(path)? else {
             return Ok(None);
         };
-        if !authority.vouches_for(&self.cluster_id, holder, &text) {
+        if !authority.has_issued(&self.cluster_id, holder, &text) {
             return Ok(None);
         }
         Ok(inspect(&text).ok())

@@ -1,7 +1,7 @@
 //! Observes a local cluster from any process, with or without a supervisor.
 
 use crate::control::Controls;
-use crate::databases::{self, Place};
+use crate::databases::{self, DatabaseLocation};
 use crate::directory::{ClusterDirectory, LocalDirectory};
 use crate::file::FileError;
 use crate::lock::{Holder, SupervisorLock};
@@ -24,7 +24,7 @@ pub struct ClusterView {
     pub supervisor: Option<Holder>,
     /// The nodes, wanted or running, by ordinal.
     pub nodes: Vec<NodeView>,
-    pub places: Vec<Place>,
+    pub places: Vec<DatabaseLocation>,
     /// Its repartitions, by name.
     pub repartitions: Vec<TimRepartition>,
 }

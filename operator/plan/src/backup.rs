@@ -19,7 +19,7 @@ use tim_crds::{
 };
 use tim_proto::control::v1::{Backup, BackupPhase as NodePhase, BackupReply, Cause};
 
-use crate::condition::{Judgement, merge, whole_seconds};
+use crate::condition::{ConditionUpdate, merge, whole_seconds};
 
 /// Attempts after which a backup fails. TIM-K142 quotes it.
 const ATTEMPTS_MAX: i32 = 3;
@@ -326,7 +326,7 @@ fn complete(observed: &Observed, reported: &Backup, status: &mut TimBackupStatus
         secret_name: crate::provided_key::location(cluster).name,
         id: reported.key_id.clone(),
     });
-    let judgement = Judgement::yes("Complete", "Completed", "the backup is in the bucket");
+    let judgement = ConditionUpdate::yes("Complete", "Completed", "the backup is in the bucket");
     status.conditions = merge(&[], vec![judgement], status.observed_generation, observed.now);
 }
 
@@ -342,7 +342,7 @@ fn wait(observed: &Observed, obstacle: &Report, status: &mut TimBackupStatus) ->
     }
     if is_queued {
         let message = "waiting for another backup of the cluster to finish";
-        let judgement = Judgement::yes(WAITING, QUEUED, message);
+        let judgement = ConditionUpdate::yes(WAITING, QUEUED, message);
         let generation = status.observed_generation;
         status.conditions = merge(&status.conditions, vec![judgement], generation, observed.now);
         status.phase_reason = Some(message.to_owned());
@@ -386,7 +386,7 @@ fn explain(observed: &Observed, type_: &'static str, report: &Report, status: &m
 }
 
 /// Returns a condition whose message has the code, the observation and the remedy.
-fn with_remedy(type_: &'static str, status: &'static str, report: &Report) -> Judgement {
+fn with_remedy(type_: &'static str, status: &'static str, report: &Report) -> ConditionUpdate {
     let remedy = format!(". try: {}", report.remedy());
     let room = MESSAGE_CHARACTERS_MAX.saturating_sub(remedy.chars().count());
     let observation = format!(
@@ -395,9 +395,9 @@ fn with_remedy(type_: &'static str, status: &'static str, report: &Report) -> Ju
         report.observed().trim_end_matches('.')
     );
     let characters = observation.chars().take(room).chain(remedy.chars());
-    Judgement {
+    ConditionUpdate {
         message: characters.take(MESSAGE_CHARACTERS_MAX).collect(),
-        ..Judgement::because(type_, status, report)
+        ..ConditionUpdate::because(type_, status, report)
     }
 }
 

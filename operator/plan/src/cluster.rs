@@ -30,7 +30,7 @@ use crate::{
     observed::Observed,
     steps,
 };
-pub use disruption::Focus;
+pub use disruption::DisruptedNode;
 use problems::{Area, Problem};
 
 /// Requeue interval while a change is in progress.
@@ -54,7 +54,7 @@ pub struct Plan {
 /// The work in progress, from which the status is built.
 #[derive(Debug, Default)]
 struct Work {
-    focus: Option<Focus>,
+    focus: Option<DisruptedNode>,
     /// Pending waits of the planning steps.
     waits: Vec<waits::Wait>,
     /// The pacing decision from `spec.rollout`.

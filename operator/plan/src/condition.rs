@@ -9,7 +9,7 @@ const MESSAGE_CHARACTERS_MAX: usize = 200;
 
 /// A condition without its generation and transition time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Judgement {
+pub struct ConditionUpdate {
     pub type_: &'static str,
     /// `True`, `False` or `Unknown`.
     pub status: &'static str,
@@ -19,7 +19,7 @@ pub struct Judgement {
     pub message: String,
 }
 
-impl Judgement {
+impl ConditionUpdate {
     pub fn yes(type_: &'static str, reason: &str, message: impl Into<String>) -> Self {
         Self::new(type_, "True", reason, message)
     }
@@ -60,7 +60,7 @@ impl Judgement {
 /// Merges new conditions into the previous ones. Types that are not among the new ones are dropped.
 pub fn merge(
     before: &[Condition],
-    judgements: Vec<Judgement>,
+    judgements: Vec<ConditionUpdate>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
@@ -106,14 +106,24 @@ mod tests {
     fn transition_time_changes_only_with_status() -> anyhow::Result<()> {
         let start: Timestamp = "2026-11-20T12:00:00.7Z".parse()?;
         let later: Timestamp = "2026-11-20T13:00:00Z".parse()?;
-        let first = merge(&[], vec![Judgement::yes("Ready", "A", "a")], Some(1), start);
-        let second = merge(&first, vec![Judgement::yes("Ready", "B", "b")], Some(2), later);
+        let first = merge(&[], vec![ConditionUpdate::yes("Ready", "A", "a")], Some(1), start);
+        let second = merge(
+            &first,
+            vec![ConditionUpdate::yes("Ready", "B", "b")],
+            Some(2),
+            later,
+        );
         assert_eq!(second[0].last_transition_time.0, "2026-11-20T12:00:00Z".parse()?);
         assert_eq!(
             (second[0].reason.as_str(), second[0].observed_generation),
             ("B", Some(2))
         );
-        let third = merge(&second, vec![Judgement::no("Ready", "B", "b")], Some(2), later);
+        let third = merge(
+            &second,
+            vec![ConditionUpdate::no("Ready", "B", "b")],
+            Some(2),
+            later,
+        );
         assert_eq!(third[0].last_transition_time.0, later);
         Ok(())
     }
@@ -121,7 +131,10 @@ mod tests {
     #[test]
     fn long_messages_are_truncated() {
         assert_eq!(
-            Judgement::yes("T", "R", "x".repeat(300)).message.chars().count(),
+            ConditionUpdate::yes("T", "R", "x".repeat(300))
+                .message
+                .chars()
+                .count(),
             200
         );
     }

@@ -15,7 +15,7 @@ use crate::{attachments, federation, names, trust};
 
 /// The addresses and paths that the driver chooses.
 #[derive(Debug, Clone)]
-pub struct Surroundings {
+pub struct DriverSettings {
     /// Address of the client listener. The port comes from the spec on Kubernetes, and is a free one in a local
     /// cluster.
     pub client: SocketAddr,
@@ -52,12 +52,12 @@ pub struct Surroundings {
     /// Directory of each listener's externally issued certificate. Empty if the node's environment provides them.
     pub certificates: BTreeMap<ListenerName, PathBuf>,
     /// Set if each node has its own file. If `None`, name and host come from the environment.
-    pub node: Option<NodePlace>,
+    pub node: Option<NodeIdentity>,
 }
 
 /// The identity of a node that has its own configuration file.
 #[derive(Debug, Clone)]
-pub struct NodePlace {
+pub struct NodeIdentity {
     pub name: String,
     /// Host at which peers reach the node.
     pub advertise_host: String,
@@ -115,7 +115,7 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
 /// # Errors
 /// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`). The error lasts
 /// until the spec is fixed.
-pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<String, Report> {
+pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<String, Report> {
     let mut table = own(cluster, surroundings);
     if cluster.spec.presence.redis.is_some() {
         let file = surroundings.redis_url_file.display().to_string();
@@ -168,7 +168,7 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
 /// Selects the spec's bucket, or else the shared directory unless `config.inline` names a bucket.
 fn attachment_storage(
     cluster: &TimCluster,
-    surroundings: &Surroundings,
+    surroundings: &DriverSettings,
     inline: &Table,
 ) -> Result<Table, Report> {
     let Some(s3) = &cluster.spec.attachments.s3 else {
@@ -287,7 +287,7 @@ fn invalid(reason: &str) -> Report {
 
 /// Returns the settings from the spec and the driver. Only values that differ from the node's defaults belong here, so
 /// that an operator release does not freeze those defaults.
-fn own(cluster: &TimCluster, surroundings: &Surroundings) -> Table {
+fn own(cluster: &TimCluster, surroundings: &DriverSettings) -> Table {
     let spec = &cluster.spec;
     let path = |path: &PathBuf| Value::from(path.display().to_string());
     let mut node = table([
@@ -353,7 +353,7 @@ fn own(cluster: &TimCluster, surroundings: &Surroundings) -> Table {
     whole
 }
 
-fn data_center_sections(data_center: &DataCenter, surroundings: &Surroundings) -> Table {
+fn data_center_sections(data_center: &DataCenter, surroundings: &DriverSettings) -> Table {
     let members = data_center.members.iter().map(|member| {
         let mut entry = table([
             ("name", member.name.clone().into()),
@@ -377,7 +377,7 @@ fn data_center_sections(data_center: &DataCenter, surroundings: &Surroundings) -
     sections
 }
 
-fn listener(cluster: &TimCluster, surroundings: &Surroundings, name: ListenerName) -> Value {
+fn listener(cluster: &TimCluster, surroundings: &DriverSettings, name: ListenerName) -> Value {
     let address = match name {
         ListenerName::Client => surroundings.client,
         ListenerName::Admin => surroundings.admin,
@@ -486,9 +486,9 @@ mod tests {
 
     use super::*;
 
-    fn surroundings() -> Surroundings {
+    fn surroundings() -> DriverSettings {
         let any = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        Surroundings {
+        DriverSettings {
             client: any(5080),
             admin: any(5082),
             border: any(5084),
@@ -507,7 +507,7 @@ mod tests {
             s3_credentials_directory: "/s3".into(),
             attachments_directory: Some("/files".into()),
             certificates: BTreeMap::new(),
-            node: Some(NodePlace {
+            node: Some(NodeIdentity {
                 name: "chat-0".into(),
                 advertise_host: "127.0.0.1".into(),
             }),

@@ -251,7 +251,7 @@ pub struct Node {
     pub ready: bool,
     pub created: Timestamp,
     /// Why it fails to start, if known.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<StartFailure>,
     /// Its status from the control API, or `None` if it does not respond.
     pub report: Option<NodeReport>,
     /// Since when it has not responded. The driver tracks this across observations.
@@ -272,7 +272,7 @@ pub enum NodePhase {
 
 /// Why a node fails to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct StartFailure {
     /// Its code appears in the condition.
     pub cause: &'static tim_catalogue::Cause,
     /// Details, without times or counters.

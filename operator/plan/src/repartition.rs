@@ -46,7 +46,7 @@ pub struct Observed {
     /// The cluster's other unfinished repartitions.
     pub others: Vec<RepartitionSummary>,
     /// The operation's state on the nodes.
-    pub known: Known,
+    pub known: OperationLookup,
     /// Why the nodes refused the last attempt to start or update it: catalogue code and details.
     pub refusal: Option<(String, String)>,
     /// Name and report of each node that responds.
@@ -63,7 +63,7 @@ impl Observed {
 
 /// The result of querying the nodes for an operation.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Known {
+pub enum OperationLookup {
     /// No node responds.
     Silence,
     /// The nodes respond, and have no such operation.
@@ -267,7 +267,7 @@ fn has_finalizer(observed: &Observed) -> bool {
 /// Returns the nodes' report of the operation, unless it has finished.
 fn running(observed: &Observed) -> Option<&OperationReport> {
     match &observed.known {
-        Known::Report(report) if !report.phase.is_final() => Some(report),
+        OperationLookup::Report(report) if !report.phase.is_final() => Some(report),
         _ => None,
     }
 }
@@ -283,7 +283,7 @@ fn next(observed: &Observed, waiting: bool) -> Option<Action> {
     }
     // If the nodes have lost a started operation, start it again. They skip the completed steps.
     let spec = &observed.repartition.spec;
-    if waiting || spec.paused || is_withdrawn(spec) || observed.known != Known::Nothing {
+    if waiting || spec.paused || is_withdrawn(spec) || observed.known != OperationLookup::Nothing {
         return None;
     }
     Start::new(operation_id(&observed.repartition), spec).map(Action::Start)
@@ -354,9 +354,9 @@ fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Ve
         .as_ref()
         .is_some_and(|since| observed.now.duration_since(since.0) >= CLEANUP);
     let over = match &observed.known {
-        Known::Silence => before.operation_id.is_none(),
-        Known::Nothing => true,
-        Known::Report(report) => report.phase.is_final(),
+        OperationLookup::Silence => before.operation_id.is_none(),
+        OperationLookup::Nothing => true,
+        OperationLookup::Report(report) => report.phase.is_final(),
     };
     if cluster_goes || over || before.phase.is_final() || overdue && ends_unattended(observed, before) {
         actions.push(Action::RemoveFinalizer);

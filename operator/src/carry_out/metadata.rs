@@ -4,7 +4,7 @@ use super::objects::namespaced;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::kinds;
-use crate::observe::Seen;
+use crate::observe::ObservedCluster;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
@@ -24,7 +24,7 @@ pub(super) async fn adopt_secret(context: &Context, cluster: &TimCluster, name: 
 }
 
 /// Protects a retained key or a volume claim from pruning.
-pub(super) async fn protect(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
+pub(super) async fn protect(context: &Context, seen: &ObservedCluster, id: &ObjectId) -> Result<(), Failure> {
     let snapshot = &seen.snapshot;
     let metadata = match id.kind.as_str() {
         "Secret" => snapshot
@@ -46,7 +46,11 @@ pub(super) async fn protect(context: &Context, seen: &Seen, id: &ObjectId) -> Re
 }
 
 /// Brings `spec.commonMetadata` up to date on a pod, a volume claim or a generated key.
-pub(super) async fn set_common(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
+pub(super) async fn set_common(
+    context: &Context,
+    seen: &ObservedCluster,
+    id: &ObjectId,
+) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     match seen.snapshot.metadata_patches(cluster).remove(id) {
         Some(changes) => patch(context, cluster, id, changes).await,
@@ -55,7 +59,7 @@ pub(super) async fn set_common(context: &Context, seen: &Seen, id: &ObjectId) ->
 }
 
 /// Annotates a pod with its zone, which the kubelet passes to the node through a volume.
-pub(super) async fn set_zone(context: &Context, seen: &Seen, node: &str) -> Result<(), Failure> {
+pub(super) async fn set_zone(context: &Context, seen: &ObservedCluster, node: &str) -> Result<(), Failure> {
     let Some(pod) = seen.snapshot.pods.get(node) else {
         return Ok(());
     };

@@ -4,7 +4,7 @@ use super::objects::{gone, namespaced, only};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
-use crate::observe::Seen;
+use crate::observe::ObservedCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Resource as _;
@@ -15,7 +15,7 @@ use tim_proto::control::v1::{DrainRequest, RemoveVoterRequest, UndrainRequest};
 /// Starts or continues a drain. Its ID is the pod's UID.
 pub(super) async fn drain(
     context: &Context,
-    seen: &Seen,
+    seen: &ObservedCluster,
     node: &str,
     uid: &str,
     deadline: Option<Timestamp>,
@@ -37,7 +37,12 @@ pub(super) async fn drain(
 }
 
 /// Cancels a drain, so that the node serves again.
-pub(super) async fn undrain(context: &Context, seen: &Seen, node: &str, uid: &str) -> Result<(), Failure> {
+pub(super) async fn undrain(
+    context: &Context,
+    seen: &ObservedCluster,
+    node: &str,
+    uid: &str,
+) -> Result<(), Failure> {
     let (trust, address) = reach(seen, node, Some(uid))?;
     let request = UndrainRequest {
         drain_id: String::new(),
@@ -54,7 +59,7 @@ pub(super) async fn undrain(context: &Context, seen: &Seen, node: &str, uid: &st
 /// Asks a serving node to remove a lost voter from the control group.
 pub(super) async fn remove_voter(
     context: &Context,
-    seen: &Seen,
+    seen: &ObservedCluster,
     voter: &str,
     via: &str,
 ) -> Result<(), Failure> {
@@ -81,7 +86,7 @@ pub(super) async fn remove_voter(
 /// Deletes the pod with this UID. The StatefulSet recreates it if its ordinal is still wanted.
 pub(super) async fn delete(
     context: &Context,
-    seen: &Seen,
+    seen: &ObservedCluster,
     node: &str,
     uid: &str,
     reason: DeleteReason,
@@ -112,7 +117,7 @@ pub(super) async fn delete(
 }
 
 fn reach<'seen>(
-    seen: &'seen Seen,
+    seen: &'seen ObservedCluster,
     node: &str,
     uid: Option<&str>,
 ) -> Result<(OperatorTrust, &'seen NodeAddress), Failure> {

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::drift::covers;
 use crate::failure::Failure;
 use crate::kinds;
-use crate::observe::{Seen, live_object, version};
+use crate::observe::{ObservedCluster, live_object, version};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
@@ -17,7 +17,7 @@ use tim_plan::names;
 use tim_plan::ownership::Ownership;
 
 /// Applies one desired object. An object that belongs to another owner is not modified.
-pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
+pub(super) async fn apply(context: &Context, seen: &ObservedCluster, id: &ObjectId) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     let namespace = cluster.namespace().unwrap_or_default();
     if seen
@@ -83,7 +83,11 @@ pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectI
 }
 
 /// Deletes one of the cluster's Secrets, if the operator created it.
-pub(super) async fn delete_secret(context: &Context, seen: &Seen, kind: SecretKind) -> Result<(), Failure> {
+pub(super) async fn delete_secret(
+    context: &Context,
+    seen: &ObservedCluster,
+    kind: SecretKind,
+) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     let metadata = seen.snapshot.secrets.metadata(kind);
     if !metadata.is_some_and(|metadata| Ownership::of(metadata, cluster).is_ours()) {

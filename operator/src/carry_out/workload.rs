@@ -3,7 +3,7 @@
 use super::objects::{gone, namespaced, only, remember};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::observe::Seen;
+use crate::observe::ObservedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -25,7 +25,7 @@ pub(super) enum Nodes {
 /// Applies the StatefulSet with that many replicas, provided that it is unchanged since it was observed.
 pub(super) async fn apply(
     context: &Context,
-    seen: &Seen,
+    seen: &ObservedCluster,
     replicas: u32,
     resource_version: Option<&str>,
 ) -> Result<(), Failure> {

@@ -5,7 +5,7 @@ use super::status;
 use crate::carry_out;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::observe::{self, Seen};
+use crate::observe::{self, ObservedCluster};
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
@@ -99,7 +99,7 @@ async fn observe_and_plan(
     cluster: &TimCluster,
     context: &Context,
     retries: &Retries,
-) -> Result<(Seen, Plan), Failure> {
+) -> Result<(ObservedCluster, Plan), Failure> {
     match observe::cluster(context, cluster).await {
         Ok(mut seen) => {
             seen.observed.kubernetes.failed = retries.failed();
@@ -121,7 +121,7 @@ async fn observe_and_plan(
     }
 }
 
-fn is_runnable(seen: &Seen, plan: &Plan, index: usize, retries: &Retries, now: Instant) -> bool {
+fn is_runnable(seen: &ObservedCluster, plan: &Plan, index: usize, retries: &Retries, now: Instant) -> bool {
     let observed = &seen.observed;
     retries.is_due(&plan.actions[index], now)
         && (observed.kubernetes.failed.is_empty() || !steps::is_held(observed, &plan.actions, index))
@@ -130,7 +130,7 @@ fn is_runnable(seen: &Seen, plan: &Plan, index: usize, retries: &Retries, now: I
 /// Attempts every action that is not in backoff and does not need one that has failed.
 async fn carry_out_plan(
     context: &Context,
-    seen: &mut Seen,
+    seen: &mut ObservedCluster,
     plan: &Plan,
     retries: &mut Retries,
     now: Instant,

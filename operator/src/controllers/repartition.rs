@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::control_api;
 use tim_plan::observed::{NodeReport, RepartitionSummary};
-use tim_plan::repartition::{self as planner, Known, Observed};
+use tim_plan::repartition::{self as planner, Observed, OperationLookup};
 use tim_proto::control::v1::{CancelRepartitionRequest, RepartitionReply, RepartitionStatusRequest};
 
 /// The connection details of a cluster's nodes.
@@ -119,7 +119,7 @@ async fn observe(
         }),
         known: match nodes {
             Some(nodes) => known(context, nodes, &operation_id).await,
-            None => Known::Silence,
+            None => OperationLookup::Silence,
         },
         refusal: None,
         repartition: repartition.clone(),
@@ -128,8 +128,8 @@ async fn observe(
 }
 
 /// Queries the nodes in turn, and returns the first report of the operation.
-async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
-    let mut known = Known::Silence;
+async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> OperationLookup {
+    let mut known = OperationLookup::Silence;
     for node in &nodes.answering {
         let request = RepartitionStatusRequest {
             operation_id: operation_id.to_owned(),
@@ -145,9 +145,9 @@ async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
                 repartition: Some(operation),
                 ..
             }) => {
-                return Known::Report(Box::new(control_api::operation_report(operation)));
+                return OperationLookup::Report(Box::new(control_api::operation_report(operation)));
             }
-            Ok(_) => known = Known::Nothing,
+            Ok(_) => known = OperationLookup::Nothing,
             Err(failure) => tracing::debug!(%failure, "node request failed"),
         }
     }

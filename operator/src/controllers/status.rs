@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tim_catalogue::Report;
 use tim_crds::{API_VERSION, TimCluster, TimClusterStatus, TimRepartition, TimRepartitionStatus, labels};
-use tim_plan::condition::{self, Judgement};
+use tim_plan::condition::{self, ConditionUpdate};
 
 /// Condition that shows whether the last plan could be executed.
 const RECONCILED: &str = "Reconciled";
@@ -16,7 +16,7 @@ const RECONCILED: &str = "Reconciled";
 /// Returns the current status with `Reconciled` set to the reason why the cluster cannot be observed.
 pub(crate) fn unobservable(cluster: &TimCluster, report: &Report) -> TimClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
-    let judgement = vec![Judgement::because(RECONCILED, "False", report)];
+    let judgement = vec![ConditionUpdate::because(RECONCILED, "False", report)];
     let generation = cluster.metadata.generation;
     for failed in condition::merge(&status.conditions, judgement, generation, jiff::Timestamp::now()) {
         match status.conditions.iter_mut().find(|old| old.type_ == RECONCILED) {

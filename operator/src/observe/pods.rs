@@ -12,7 +12,7 @@ use tim_crds::labels;
 use tim_plan::action::ObjectId;
 use tim_plan::names;
 use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER, ZONE_VOLUME};
-use tim_plan::observed::{Node, NodePhase, NodeReport, Termination, Trouble, Warning};
+use tim_plan::observed::{Node, NodePhase, NodeReport, StartFailure, Termination, Warning};
 
 /// Waiting reasons of a container whose image is unusable.
 const IMAGE_TROUBLE: [&str; 5] = [
@@ -184,22 +184,22 @@ pub(super) fn restart_is_requested(
     pod.annotations().get(RESTARTED_AT) != Some(request) && (has_zone_volume(pod) || is_recent)
 }
 
-fn trouble(pod: &Pod) -> Option<Trouble> {
+fn trouble(pod: &Pod) -> Option<StartFailure> {
     let mut all = init_containers(pod).iter().chain(containers(pod));
     all.find_map(container_trouble).or_else(|| {
-        unschedulable(pod).map(|message| Trouble {
+        unschedulable(pod).map(|message| StartFailure {
             cause: &kubernetes::UNSCHEDULABLE,
             observed: format!("cannot be scheduled: {message}"),
         })
     })
 }
 
-fn container_trouble(container: &ContainerStatus) -> Option<Trouble> {
+fn container_trouble(container: &ContainerStatus) -> Option<StartFailure> {
     let name = &container.name;
     let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
     let reason = waiting_reason(container).unwrap_or_default();
     if IMAGE_TROUBLE.contains(&reason) {
-        return Some(Trouble {
+        return Some(StartFailure {
             cause: &kubernetes::IMAGE_UNAVAILABLE,
             // The reason is left out because it alternates between attempts.
             observed: format!("image {} of container {name} cannot be pulled", container.image),
@@ -207,7 +207,7 @@ fn container_trouble(container: &ContainerStatus) -> Option<Trouble> {
     }
     if CREATION_TROUBLE.contains(&reason) {
         let message = waiting.and_then(|waiting| waiting.message.as_deref());
-        return Some(Trouble {
+        return Some(StartFailure {
             cause: &kubernetes::CONTAINER_FAILING,
             observed: format!("container {name}: {}", message.unwrap_or(reason)),
         });
@@ -218,7 +218,7 @@ fn container_trouble(container: &ContainerStatus) -> Option<Trouble> {
         .as_deref()
         .filter(|_| name == CONTAINER || name == RESTORE_CONTAINER)
         .and_then(node_error);
-    Some(own_error.unwrap_or_else(|| Trouble {
+    Some(own_error.unwrap_or_else(|| StartFailure {
         cause: &kubernetes::CONTAINER_FAILING,
         observed: format!(
             "container {name} exits repeatedly ({}, exit code {})",
@@ -241,7 +241,7 @@ fn repeated_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminate
 }
 
 /// Parses the last line of a node that exits with an error: `tim-node: CODE observation. try: remedy`.
-fn node_error(log: &str) -> Option<Trouble> {
+fn node_error(log: &str) -> Option<StartFailure> {
     let line = log
         .lines()
         .rev()
@@ -253,7 +253,7 @@ fn node_error(log: &str) -> Option<Trouble> {
         Some((files, error)) if files.starts_with(tim_plan::objects::paths::CONFIG) => error,
         _ => observed,
     };
-    Some(Trouble {
+    Some(StartFailure {
         cause: tim_catalogue::find(code)?,
         observed: observed.trim_end_matches('.').to_owned(),
     })

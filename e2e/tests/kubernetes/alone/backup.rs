@@ -18,7 +18,7 @@ use tim_e2e::chat_checker::{ACCOUNT_CANARY, Chat, PASSWORD, Plan, TEXT_CANARY};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::run;
 use tim_e2e::kubernetes::progress::{NO_TIMEOUT, while_progressing};
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
 use tim_test_support::Proxy;

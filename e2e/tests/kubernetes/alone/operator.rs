@@ -12,7 +12,7 @@ use serde_json::json;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::kubectl;
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// Number of kills during one change.

@@ -8,7 +8,7 @@ use serde_json::json;
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::{expect, helm, kubectl, run};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_all;
 

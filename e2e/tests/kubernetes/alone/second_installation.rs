@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::{helm, kubectl};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, node_image, operator_image_values};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, node_image, operator_image_values};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 async fn install(sandbox: &Sandbox, release: &str) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::json;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::command::kubectl;
-use tim_e2e::kubernetes::surroundings::OPERATOR_NAMESPACE;
+use tim_e2e::kubernetes::test_cluster::OPERATOR_NAMESPACE;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, repository_root};

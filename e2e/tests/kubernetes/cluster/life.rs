@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::{Value, json};
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
-use tim_e2e::kubernetes::surroundings::node_image;
+use tim_e2e::kubernetes::test_cluster::node_image;
 use tim_e2e::kubernetes::tim_cluster::{Cluster, condition};
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, command};

@@ -10,7 +10,7 @@ use kube::api::ListParams;
 use serde_json::json;
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::reachability::{End, is_allowed};
-use tim_e2e::kubernetes::surroundings::OPERATOR_NAMESPACE;
+use tim_e2e::kubernetes::test_cluster::OPERATOR_NAMESPACE;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// Returns a pod as one end of a connection.

@@ -6,7 +6,7 @@ use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::audit::requests_of;
 use tim_e2e::kubernetes::command::{expect, kubectl};
-use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// The observation period, in which nothing may be written.

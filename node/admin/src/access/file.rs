@@ -1,6 +1,6 @@
 //! Loads and reloads the files with admin credentials.
 
-use super::{Access, Known, Token};
+use super::{Access, Credentials, Token};
 use sha2::{Digest as _, Sha256};
 use std::io::{ErrorKind, Read as _};
 use std::ops::RangeInclusive;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration};
 use tim_config::{Administrators, FIRST_ADMINISTRATOR, Role};
-use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use zeroize::Zeroizing;
 
 /// Maximum size of a credentials file.
@@ -19,7 +19,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
 /// Reads all credentials from the configuration and the files. An unusable file contributes none.
-pub(super) fn known(config: &tim_config::Admin) -> Known {
+pub(super) fn known(config: &tim_config::Admin) -> Credentials {
     let configured = Administrators {
         tokens: config.tokens.clone(),
         users: config.users.clone(),
@@ -30,8 +30,8 @@ pub(super) fn known(config: &tim_config::Admin) -> Known {
         false => read(path),
     };
     let mut known = match read {
-        Ok(read) => Known::of([&configured, &read], None),
-        Err(report) => Known::of([&configured, &Administrators::default()], Some(report)),
+        Ok(read) => Credentials::of([&configured, &read], None),
+        Err(report) => Credentials::of([&configured, &Administrators::default()], Some(report)),
     };
     match first_token(&config.first_token_file) {
         Ok(found) => known.tokens.extend(found),
@@ -92,9 +92,9 @@ fn unreadable(path: &Path, key: &str, reason: &str) -> Report {
 impl Access {
     /// Reloads the files periodically until the process ends.
     #[crate::boxed]
-    pub async fn follow(self: Arc<Self>, interval: Duration, board: Arc<Board>) {
+    pub async fn follow(self: Arc<Self>, interval: Duration, health: Arc<HealthRegistry>) {
         loop {
-            self.tell(&board);
+            self.tell(&health);
             tokio::time::sleep(interval).await;
             let config = self.config.clone();
             // Reading may block on an unresponsive disk.
@@ -109,10 +109,10 @@ impl Access {
         }
     }
 
-    fn tell(&self, board: &Board) {
+    fn tell(&self, health: &HealthRegistry) {
         match &self.known.load().trouble {
-            Some(report) => board.raise(Place::Administrators, Effect::Told, report.clone()),
-            None => board.clear(&Place::Administrators),
+            Some(report) => health.raise(Component::Administrators, Effect::Told, report.clone()),
+            None => health.clear(&Component::Administrators),
         }
     }
 }
@@ -146,7 +146,7 @@ mod tests {
             "{told}"
         );
         config.tokens_file = std::path::PathBuf::new();
-        assert_eq!(known(&config), Known::default());
+        assert_eq!(known(&config), Credentials::default());
     }
 
     #[test]
@@ -157,13 +157,17 @@ mod tests {
             first_token_file: path.clone(),
             ..tim_config::Admin::default()
         };
-        assert_eq!(known(&config), Known::default(), "missing");
+        assert_eq!(known(&config), Credentials::default(), "missing");
         let token = "chosen-by-somebody-0123456789";
         std::fs::write(&path, format!("{token}\n")).unwrap();
         let caller = known(&config).by_token(token);
         assert_eq!(caller, Some((FIRST_ADMINISTRATOR.to_owned(), Role::Admin)));
         std::fs::write(&path, "\n").unwrap();
-        assert_eq!(known(&config), Known::default(), "whoever wants none empties it");
+        assert_eq!(
+            known(&config),
+            Credentials::default(),
+            "whoever wants none empties it"
+        );
         for unfit in [
             "letmein",
             "two words are no token at all",

@@ -50,7 +50,7 @@ struct Token {
 
 /// All configured credentials.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Known {
+struct Credentials {
     tokens: Vec<Token>,
     users: Vec<User>,
     /// Why a credentials file is unusable.
@@ -69,7 +69,7 @@ pub(super) enum Credential {
 #[derive(Debug)]
 pub struct Access {
     config: tim_config::Admin,
-    known: ArcSwap<Known>,
+    known: ArcSwap<Credentials>,
     /// The HMAC key for verified console passwords. It is local to this process.
     password_tags: hmac::Key,
     failures: AddressRate,
@@ -126,7 +126,7 @@ fn digest(hexadecimal: &str) -> Option<[u8; 32]> {
     Some(digest)
 }
 
-impl Known {
+impl Credentials {
     fn of(lists: [&Administrators; 2], trouble: Option<Report>) -> Self {
         let tokens = lists.iter().flat_map(|list| &list.tokens).filter_map(|token| {
             Some(Token {
@@ -300,7 +300,7 @@ impl Access {
 mod tests {
     use super::*;
 
-    fn known(names: &[(&str, Role)]) -> (Known, Vec<String>) {
+    fn known(names: &[(&str, Role)]) -> (Credentials, Vec<String>) {
         let mut lines = String::new();
         let mut tokens = Vec::new();
         for (name, role) in names {
@@ -309,7 +309,7 @@ mod tests {
             tokens.push(made.token);
         }
         let read = Administrators::parse(&lines, "tokens.toml").unwrap();
-        (Known::of([&read, &Administrators::default()], None), tokens)
+        (Credentials::of([&read, &Administrators::default()], None), tokens)
     }
 
     #[test]

@@ -32,7 +32,7 @@ const IO_LIMIT: Duration = Duration::from_secs(10);
 
 /// The listener's dependencies.
 #[derive(Clone)]
-pub struct Door {
+pub struct ApiContext {
     pub access: Arc<Access>,
     pub service: Arc<Service>,
     pub tls: Option<Arc<dyn TlsSource>>,
@@ -40,7 +40,7 @@ pub struct Door {
 
 /// Accepts and serves connections until it is cancelled.
 #[crate::boxed]
-pub async fn serve(bound: BoundListener, door: Door) {
+pub async fn serve(bound: BoundListener, door: ApiContext) {
     let most = door.service.runtime.config.listeners.server_api.connections_max as usize;
     let places = Arc::new(Semaphore::new(most));
     let proxies = Proxies::of(&door.service.runtime.config.listeners, ListenerName::ServerApi);
@@ -63,7 +63,7 @@ pub async fn serve(bound: BoundListener, door: Door) {
     }
 }
 
-async fn connection(socket: tokio::net::TcpStream, remote: SocketAddr, door: &Door) {
+async fn connection(socket: tokio::net::TcpStream, remote: SocketAddr, door: &ApiContext) {
     let Some(tls) = &door.tls else {
         return Box::pin(talk(socket, remote.ip(), door)).await;
     };
@@ -74,7 +74,7 @@ async fn connection(socket: tokio::net::TcpStream, remote: SocketAddr, door: &Do
     }
 }
 
-async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, door: &Door) {
+async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, door: &ApiContext) {
     let idle = Duration::from_millis(
         door.service
             .runtime
@@ -140,7 +140,11 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
     }
 }
 
-async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<(String, Credential), Problem> {
+async fn authenticate(
+    door: &ApiContext,
+    bean: AuthBean,
+    from: IpAddr,
+) -> Result<(String, Credential), Problem> {
     let (name, password) = (
         bean.username.unwrap_or_default(),
         bean.password.unwrap_or_default(),
@@ -156,7 +160,7 @@ async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<(Stri
 }
 
 /// Runs a call within the timeout, or rejects it if no permit is free.
-async fn done(door: &Door, caller: String, message: Message, call: Call) -> bytes::Bytes {
+async fn done(door: &ApiContext, caller: String, message: Message, call: Call) -> bytes::Bytes {
     let Ok(_place) = door.access.places.try_acquire() else {
         let observed = "too many concurrent requests (admin.requests_max)";
         let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;

@@ -8,8 +8,8 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::backoff::Backoff;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::datacenters::{DataCenters, Member};
+use tim_node_runtime::health::{Component, Effect};
 use tim_store::Removal;
 use tim_store::replication::snapshot::{CopyToken, Page, Position, Stage};
 use tim_telemetry::{attribute, counter, names};
@@ -58,7 +58,7 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
                 tracing::info!(reason, "resuming the copy from its checkpoint")
             }
             Err(Interrupted::Failed(report)) => {
-                runtime.board.raise(Place::Join, Effect::Told, report);
+                runtime.health.raise(Component::Join, Effect::Told, report);
                 failures += 1;
             }
         }
@@ -82,7 +82,7 @@ struct Join<'a> {
 
 impl Drop for Join<'_> {
     fn drop(&mut self) {
-        self.runtime.board.clear(&Place::Join);
+        self.runtime.health.clear(&Component::Join);
     }
 }
 
@@ -164,7 +164,7 @@ impl Join<'_> {
         };
         let observed = format!("copying {what} from {}: {} %", source.name, percent / 10 * 10);
         let report = Report::new(&causes::DATA_CENTER_NOT_ACTIVE, observed).with_remedy("wait");
-        self.runtime.board.raise(Place::Join, Effect::Told, report);
+        self.runtime.health.raise(Component::Join, Effect::Told, report);
         if self.logged.elapsed() >= LOG_INTERVAL {
             tracing::info!(
                 data_center = source.name,

@@ -187,7 +187,7 @@ impl Shared {
     fn is_available(&self, conversation: &ConversationId, accounts: &[AccountId]) -> bool {
         let databases = &self.border.runtime.databases;
         let is_down = |account: &AccountId| databases.is_down(account.as_bytes());
-        databases.trouble_of(conversation).is_none() && !accounts.iter().any(is_down)
+        databases.write_error_of(conversation).is_none() && !accounts.iter().any(is_down)
     }
 
     fn submit(&self, peer: &str, arrival: Arrival) -> Submitted {

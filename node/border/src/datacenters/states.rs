@@ -143,7 +143,7 @@ pub(crate) async fn receive<T>(
         let (conversation, account) = subject_of(&item);
         let is_deleted = deleted.iter().any(|(deleted, _)| deleted == account);
         received.merged.push(is_deleted);
-        if !is_deleted && border.runtime.databases.trouble_of(conversation).is_none() {
+        if !is_deleted && border.runtime.databases.write_error_of(conversation).is_none() {
             received.indexes.push(index);
             received.items.push(item);
         }

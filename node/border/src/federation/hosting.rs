@@ -91,7 +91,7 @@ async fn next_tasks(federation: &Federation) -> Vec<Queued> {
     let (runtime, mut tasks) = (&federation.runtime, Vec::new());
     for name in runtime.databases.migrated() {
         let key = [&b"hosting\0"[..], name.as_bytes()].concat();
-        if !runtime.owns(&key) || runtime.databases.trouble_at(&name).is_some() {
+        if !runtime.owns(&key) || runtime.databases.error_at(&name).is_some() {
             continue;
         }
         match runtime.databases.next_hosting_tasks(&name, 2 * RUNNING_MAX).await {

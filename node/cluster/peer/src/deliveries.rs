@@ -53,9 +53,9 @@ pub fn in_calls(batches: Vec<(Vec<Push>, Traces)>, bytes_max: usize) -> Vec<Vec<
     if !batches.is_empty() && entries.map(|entry| entry.body.len()).sum::<usize>() <= bytes_max {
         return vec![batches];
     }
-    let mut parting = Parting {
+    let mut parting = CallSplitter {
         bytes_max,
-        ..Parting::default()
+        ..CallSplitter::default()
     };
     for (pushes, traces) in batches {
         for push in pushes {
@@ -69,7 +69,7 @@ pub fn in_calls(batches: Vec<(Vec<Push>, Traces)>, bytes_max: usize) -> Vec<Vec<
 
 /// The state of splitting batches into calls.
 #[derive(Default)]
-struct Parting {
+struct CallSplitter {
     bytes_max: usize,
     calls: Vec<Vec<(Vec<Push>, Traces)>>,
     call: Vec<(Vec<Push>, Traces)>,
@@ -79,7 +79,7 @@ struct Parting {
     bytes: usize,
 }
 
-impl Parting {
+impl CallSplitter {
     fn add(&mut self, mut push: Push, traces: &Traces) {
         loop {
             let conversation = push.conversation;

@@ -4,7 +4,7 @@ use super::contact::Contact;
 use super::disk::{Change, Disk, Stored, new_raft_id};
 use super::error::{ControlError, ProposeError, RecoverError, RemoveError};
 use super::founder::Founder;
-use super::leader::{self, Answer, Heirs};
+use super::leader::{self, Answer, Successors};
 use super::log::{Log, Memory};
 use super::machine::{ControlView, Machine};
 use super::network::Network;
@@ -12,7 +12,7 @@ use super::quorum::Quorum;
 use super::service::RaftService;
 use super::status::ControlStatus;
 use super::types::Raft;
-use super::{monitor, recovery, steward};
+use super::{maintainer, monitor, recovery};
 use crate::links::{Links, MESSAGE_BYTES_MAX};
 use crate::membership::Members;
 use crate::metrics::ControlMetrics;
@@ -167,7 +167,7 @@ impl ControlGroup {
         let cancelled = self.shared.cancelled.clone();
         let founder = self.shared.founder.get_or_init(|| founder);
         let work = Box::pin(futures::future::join(
-            steward::run(self.shared.clone(), founder.clone()),
+            maintainer::run(self.shared.clone(), founder.clone()),
             monitor::run(self.shared.clone(), founder.clone()),
         ));
         tokio::spawn(async move { cancelled.run_until_cancelled(work).await });
@@ -253,7 +253,7 @@ impl ControlGroup {
     /// Transfers the leadership to another serving voter, if this node leads and there is one. Call it before a node
     /// stops or drains.
     pub async fn hand_over(&self) {
-        leader::hand_over(&self.shared, TRANSFER_TIMEOUT, Heirs::Serving).await;
+        leader::hand_over(&self.shared, TRANSFER_TIMEOUT, Successors::Serving).await;
     }
 
     /// Hands over the leadership and stops the engine.
@@ -327,7 +327,7 @@ impl Shared {
     }
 
     /// Discards this node's Raft state and restarts the engine under a new Raft ID. The last known view is kept.
-    pub(super) async fn begin_anew(&self) -> Result<(), ControlError> {
+    pub(super) async fn reset_raft_state(&self) -> Result<(), ControlError> {
         let stored = Stored {
             raft_id: new_raft_id(),
             ..Stored::default()

@@ -138,7 +138,7 @@ pub(super) async fn remove(shared: &Shared, name: &NodeName) -> Answer<Result<()
         }
         if id == own {
             // The next leader removes this node.
-            hand_over(shared, TRANSFER_TIMEOUT, Heirs::Living).await;
+            hand_over(shared, TRANSFER_TIMEOUT, Successors::Living).await;
             return Answer::NotLeader(shared.status().leader.as_ref().map(|(_, node)| node.clone()));
         }
         match drop_member(&raft, id, is_voter).await {
@@ -230,7 +230,7 @@ async fn drop_member(raft: &Raft, id: u64, is_voter: bool) -> Answer<()> {
 
 /// The nodes that may receive the leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Heirs {
+pub(super) enum Successors {
     /// Only serving nodes. One that is also leaving would have to transfer it again.
     Serving,
     /// Any live node, because this node cannot be removed while it leads.
@@ -240,7 +240,7 @@ pub(super) enum Heirs {
 /// Transfers the leadership to the eligible voter with the longest log, if this node leads and there is one. Returns
 /// when another node leads, the successor becomes ineligible, or the timeout passes. In the last two cases, an election
 /// follows once this node is gone.
-pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Heirs) {
+pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Successors) {
     let raft = shared.raft();
     let own = *raft.node_id();
     let Some((heir, name)) = heir(shared, &raft, heirs) else {
@@ -268,7 +268,7 @@ pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Heirs) 
 }
 
 /// Returns the eligible other voter with the longest log, or `None` if this node does not lead.
-fn heir(shared: &Shared, raft: &Raft, heirs: Heirs) -> Option<(u64, String)> {
+fn heir(shared: &Shared, raft: &Raft, heirs: Successors) -> Option<(u64, String)> {
     let own = *raft.node_id();
     let metrics = raft.metrics().borrow_watched().clone();
     if metrics.current_leader != Some(own) {
@@ -284,9 +284,9 @@ fn heir(shared: &Shared, raft: &Raft, heirs: Heirs) -> Option<(u64, String)> {
         .map(|(_, id, name)| (id, name))
 }
 
-fn may_inherit(members: &Members, name: &str, heirs: Heirs) -> bool {
+fn may_inherit(members: &Members, name: &str, heirs: Successors) -> bool {
     members.nodes().iter().any(|(node, member)| {
-        node.as_str() == name && (heirs == Heirs::Living || member.state == MemberState::Serving)
+        node.as_str() == name && (heirs == Successors::Living || member.state == MemberState::Serving)
     })
 }
 

@@ -22,6 +22,7 @@ mod group;
 mod leader;
 mod log;
 mod machine;
+mod maintainer;
 mod monitor;
 mod network;
 mod outage;
@@ -29,7 +30,6 @@ mod quorum;
 mod recovery;
 mod service;
 mod status;
-mod steward;
 mod types;
 mod voters;
 

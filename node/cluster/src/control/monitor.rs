@@ -1,6 +1,6 @@
 //! Checks that this node's group is still the cluster's, and diagnoses a missing leader.
 //!
-//! It runs separately from [`super::steward`], whose calls wait indefinitely while there is no quorum.
+//! It runs separately from [`super::maintainer`], whose calls wait indefinitely while there is no quorum.
 
 use super::founder::Founder;
 use super::group::Shared;
@@ -47,7 +47,7 @@ async fn check_group(shared: &Shared, founder: &dyn Founder) -> Option<u64> {
         // A recovery on this node may have finished since the row was read.
         if shared.identity() == before {
             tracing::warn!("this node's control group was replaced; joining the cluster's group");
-            if let Err(error) = shared.begin_anew().await {
+            if let Err(error) = shared.reset_raft_state().await {
                 let code = error.cause().code;
                 tracing::error!(code, %error, "{code}: cannot discard the old control group state");
             }

@@ -30,7 +30,7 @@ impl Entry {
     pub fn without_account(&self, account: &AccountId, sent: SentMessages, is_room: bool) -> Option<Self> {
         if self.sender == *account {
             let stays = sent == SentMessages::Kept && self.kind.is_of_people();
-            return (!stays).then(|| self.nobodys());
+            return (!stays).then(|| self.anonymous_tombstone());
         }
         if is_room {
             return self.without_audience(account);
@@ -40,7 +40,7 @@ impl Entry {
     }
 
     /// Returns a tombstone that names no account.
-    fn nobodys(&self) -> Self {
+    fn anonymous_tombstone(&self) -> Self {
         Self {
             sender: AccountId::system(),
             client_id: None,

@@ -87,7 +87,7 @@ pub fn decide_with(
     found: Found<'_>,
     batch: &ConversationBatch,
     now_ns: i64,
-    mut step: impl FnMut(&mut Judge<'_>, &Arc<Submission>) -> Verdict,
+    mut step: impl FnMut(&mut Decider<'_>, &Arc<Submission>) -> Verdict,
 ) -> Decision {
     let known = found.known;
     if state.version != batch.expected_version {
@@ -103,7 +103,7 @@ pub fn decide_with(
             .collect();
         return Decision::Conflict { known };
     }
-    let mut judge = Judge {
+    let mut judge = Decider {
         state: state.clone(),
         changed: false,
         known,
@@ -188,7 +188,7 @@ pub fn may_send_between(
 ///
 /// # Errors
 /// [`Refusal::Blocked`].
-pub fn may_send_as_vouched(
+pub fn may_send_preauthorised(
     state: &ConversationState,
     sender: &AccountId,
     peer: &AccountId,
@@ -209,7 +209,7 @@ fn find<'a>(known: &'a [KnownEntry], submission: &Submission) -> Option<&'a Know
 
 /// A batch that is being decided.
 #[derive(Debug)]
-pub struct Judge<'a> {
+pub struct Decider<'a> {
     state: ConversationState,
     changed: bool,
     known: &'a [KnownEntry],
@@ -257,7 +257,7 @@ impl Allowed {
     }
 }
 
-impl Judge<'_> {
+impl Decider<'_> {
     fn one(&mut self, known: &[KnownEntry], submission: &Arc<Submission>) -> Verdict {
         if let Some(replicated) = &submission.replicated {
             return self.merge(known, submission, replicated);
@@ -364,7 +364,7 @@ impl Judge<'_> {
     fn may_send(&self, submission: &Submission) -> Result<(), Refusal> {
         let (sender, peer) = (&submission.sender, &submission.peer);
         if submission.vouched {
-            return may_send_as_vouched(&self.state, sender, peer);
+            return may_send_preauthorised(&self.state, sender, peer);
         }
         may_send(self.state.relations, sender, peer)
     }

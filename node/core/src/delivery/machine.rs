@@ -42,7 +42,7 @@ impl Item {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingLookup {
     to: NodeName,
     until: Moment,
     /// Sorted by account. The request names each account once.
@@ -51,7 +51,7 @@ struct Asked {
 
 /// Items grouped by presence primary. They are moved rather than copied, because a large room has very many.
 #[derive(Default)]
-struct Questions {
+struct LookupsByOwner {
     by_owner: BTreeMap<NodeName, Vec<Item>>,
     ownerless: Vec<Item>,
 }
@@ -63,7 +63,7 @@ pub struct Delivery {
     name: NodeName,
     view: Arc<View>,
     locations: Locations,
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, PendingLookup>,
     waiting: Vec<(Moment, Item)>,
     /// Accounts in `asked` and `waiting`.
     pending: usize,
@@ -108,7 +108,7 @@ impl Delivery {
                 // Many clients are about to reconnect.
                 self.locations = Locations::new(self.config.locations);
                 // Repeat the lookups that were sent to nodes which have left the view.
-                let gone: Vec<Asked> = self
+                let gone: Vec<PendingLookup> = self
                     .asked
                     .extract_if(.., |_, asked| !self.view.contains(&asked.to))
                     .map(|(_, asked)| asked)
@@ -144,7 +144,7 @@ impl Delivery {
     }
 
     fn committed(&mut self, now: Moment, all: Vec<Committed>, effects: &mut Vec<Effect>) {
-        let mut questions = Questions::default();
+        let mut questions = LookupsByOwner::default();
         let mut sends = BTreeMap::new();
         for committed in all {
             if !committed.erased.is_empty() {
@@ -234,14 +234,14 @@ impl Delivery {
     }
 
     fn ask(&mut self, now: Moment, items: Vec<Item>, effects: &mut Vec<Effect>) {
-        let mut questions = Questions::default();
+        let mut questions = LookupsByOwner::default();
         for item in items {
             self.sort_in(item, &mut questions);
         }
         self.ask_owners(now, questions, effects);
     }
 
-    fn sort_in(&self, item: Item, questions: &mut Questions) {
+    fn sort_in(&self, item: Item, questions: &mut LookupsByOwner) {
         match self.owner_of(&item.account) {
             Some(owner) => questions.by_owner.entry(owner).or_default().push(item),
             None => questions.ownerless.push(item),
@@ -249,7 +249,7 @@ impl Delivery {
     }
 
     /// Sends one lookup per primary, or several if the size limit requires it.
-    fn ask_owners(&mut self, now: Moment, questions: Questions, effects: &mut Vec<Effect>) {
+    fn ask_owners(&mut self, now: Moment, questions: LookupsByOwner, effects: &mut Vec<Effect>) {
         self.again(now, questions.ownerless);
         for (to, mut items) in questions.by_owner {
             if !items.is_sorted_by_key(|item| &item.account) {
@@ -293,7 +293,7 @@ impl Delivery {
             view: self.view.hash(),
             accounts,
         });
-        self.asked.insert(request, Asked { to, until, items });
+        self.asked.insert(request, PendingLookup { to, until, items });
     }
 
     fn owner_of(&self, account: &AccountId) -> Option<NodeName> {
@@ -395,7 +395,7 @@ impl Delivery {
             .into_iter()
             .partition(|(at, _)| *at <= now);
         self.waiting = waiting;
-        let late: Vec<Asked> = self
+        let late: Vec<PendingLookup> = self
             .asked
             .extract_if(.., |_, asked| asked.until <= now)
             .map(|(_, asked)| asked)

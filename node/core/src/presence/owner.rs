@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::id::{AccountId, NodeName, SessionId, ShardId, ViewHash};
-use crate::placement::{self, AccountPlace};
+use crate::placement::{self, AccountHash};
 use crate::presence::{
     Config, Lookup, OwnerEffect, OwnerEvent, Registration, Replication, SessionEntry, Shard, StoreKind,
 };
@@ -30,7 +30,7 @@ pub struct Owner {
     shards: BTreeMap<ShardId, Shard>,
     renewals: Renewals,
     /// Accounts with enough entries that they may exceed a device limit.
-    crowded: BTreeSet<AccountPlace>,
+    crowded: BTreeSet<AccountHash>,
     /// Accounts in the external store that exceeded a device limit since the last sweep.
     over_limit: BTreeSet<AccountId>,
     /// Whether there may be entries whose node is not in the view. Otherwise a sweep need not scan all entries.
@@ -142,14 +142,14 @@ impl Owner {
     }
 
     /// Turns an account's live entries into a lookup result.
-    fn classify(&self, place: AccountPlace, entries: Vec<SessionEntry>) -> Lookup {
+    fn classify(&self, place: AccountHash, entries: Vec<SessionEntry>) -> Lookup {
         match self.shards.get(&place.shard()) {
             Some(shard) => self.classify_in(shard, place, entries),
             None => Lookup::Unknown { seen: entries },
         }
     }
 
-    fn classify_in(&self, shard: &Shard, place: AccountPlace, entries: Vec<SessionEntry>) -> Lookup {
+    fn classify_in(&self, shard: &Shard, place: AccountHash, entries: Vec<SessionEntry>) -> Lookup {
         if !self.is_primary(place) || !shard.is_certain(place.writer()) {
             Lookup::Unknown { seen: entries }
         } else if entries.is_empty() {
@@ -161,13 +161,7 @@ impl Owner {
 
     /// Returns the account's unexpired sessions on nodes of the view. Draining nodes count, because their sessions
     /// receive messages until they are closed.
-    fn live(
-        &self,
-        now: Moment,
-        shard: &Shard,
-        place: AccountPlace,
-        account: &AccountId,
-    ) -> Vec<SessionEntry> {
+    fn live(&self, now: Moment, shard: &Shard, place: AccountHash, account: &AccountId) -> Vec<SessionEntry> {
         let entries = shard.get(place, account);
         let live = entries.filter(|entry| {
             self.renewals.is_live(now, entry.session) && self.view.may_have_sessions(&entry.node)
@@ -194,11 +188,11 @@ impl Owner {
         live.map(|held| (&held.account, &held.entry))
     }
 
-    fn is_primary(&self, place: AccountPlace) -> bool {
+    fn is_primary(&self, place: AccountHash) -> bool {
         placement::owners_at(place, &self.view).primary == Some(&self.name)
     }
 
-    fn follower_of(&self, place: AccountPlace) -> Option<&NodeName> {
+    fn follower_of(&self, place: AccountHash) -> Option<&NodeName> {
         placement::owners_at(place, &self.view).follower
     }
 

@@ -20,7 +20,7 @@ struct Held {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRegistration {
     sessions: Vec<SessionId>,
     until: Moment,
 }
@@ -33,7 +33,7 @@ pub struct Registrar {
     view: Arc<View>,
     sessions: BTreeMap<SessionId, Held>,
     /// Registrations in flight, by request ID.
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, PendingRegistration>,
     /// Sessions to register again, in batches.
     backlog: BTreeSet<SessionId>,
     next_portion: Moment,
@@ -212,7 +212,7 @@ impl Registrar {
     }
 
     fn timer(&mut self, now: Moment, effects: &mut Vec<RegistrarEffect>) {
-        let late: Vec<Asked> = self
+        let late: Vec<PendingRegistration> = self
             .asked
             .extract_if(.., |_, asked| asked.until <= now)
             .map(|(_, asked)| asked)
@@ -271,7 +271,8 @@ impl Registrar {
                     .map(|registration| registration.entry.session)
                     .collect();
                 let until = now.plus_ms(self.config.answer_timeout_ms);
-                self.asked.insert(self.last_request, Asked { sessions, until });
+                self.asked
+                    .insert(self.last_request, PendingRegistration { sessions, until });
                 effects.push(RegistrarEffect::Register {
                     to: to.clone(),
                     request: self.last_request,

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::id::{AccountId, SessionId};
-use crate::placement::{self, AccountPlace};
+use crate::placement::{self, AccountHash};
 use crate::presence::{Registration, SessionEntry};
 
 /// The vector shrinks when its capacity exceeds its length by this factor.
@@ -14,13 +14,13 @@ const GROWTH_DIVISOR: usize = 8;
 
 #[derive(Debug, Clone)]
 struct Held {
-    place: AccountPlace,
+    place: AccountHash,
     registration: Registration,
 }
 
 impl Held {
     /// Returns the sort key. Names are compared only if the hashes are equal.
-    fn key(&self) -> (AccountPlace, &AccountId) {
+    fn key(&self) -> (AccountHash, &AccountId) {
         (self.place, &self.registration.account)
     }
 }
@@ -52,7 +52,7 @@ impl Shard {
     }
 
     /// Returns the index range of an account's entries, or their insertion point.
-    fn range(&self, place: AccountPlace, account: &AccountId) -> Range<usize> {
+    fn range(&self, place: AccountHash, account: &AccountId) -> Range<usize> {
         let begin = self.held.partition_point(|held| held.key() < (place, account));
         let behind = self.held[begin..]
             .iter()
@@ -61,24 +61,24 @@ impl Shard {
     }
 
     /// Whether an account has entries, live or not.
-    pub(super) fn has(&self, place: AccountPlace, account: &AccountId) -> bool {
+    pub(super) fn has(&self, place: AccountHash, account: &AccountId) -> bool {
         !self.range(place, account).is_empty()
     }
 
     /// Returns the index range of the entries of all accounts with this hash.
-    fn range_at(&self, place: AccountPlace) -> Range<usize> {
+    fn range_at(&self, place: AccountHash) -> Range<usize> {
         let begin = self.held.partition_point(|held| held.place < place);
         let behind = self.held[begin..].iter().take_while(|held| held.place == place);
         begin..begin + behind.count()
     }
 
-    fn find(&self, place: AccountPlace, account: &AccountId, session: SessionId) -> Option<usize> {
+    fn find(&self, place: AccountHash, account: &AccountId, session: SessionId) -> Option<usize> {
         let mut range = self.range(place, account);
         range.find(|at| self.held[*at].registration.entry.session == session)
     }
 
     /// Adds or replaces an entry. Returns `false`, with nothing changed, if a higher generation is stored.
-    pub fn upsert(&mut self, place: AccountPlace, registration: Registration) -> bool {
+    pub fn upsert(&mut self, place: AccountHash, registration: Registration) -> bool {
         let entry = &registration.entry;
         let Some(at) = self.find(place, &registration.account, entry.session) else {
             let end = self.range(place, &registration.account).end;
@@ -97,7 +97,7 @@ impl Shard {
     }
 
     /// Removes an entry, unless a higher generation of the session is stored. Returns whether it was removed.
-    pub fn remove(&mut self, place: AccountPlace, registration: &Registration) -> bool {
+    pub fn remove(&mut self, place: AccountHash, registration: &Registration) -> bool {
         let entry = &registration.entry;
         let found = self
             .find(place, &registration.account, entry.session)
@@ -109,7 +109,7 @@ impl Shard {
     }
 
     /// Removes the entry of an expired session.
-    pub(super) fn expire(&mut self, place: AccountPlace, session: SessionId) -> Option<Registration> {
+    pub(super) fn expire(&mut self, place: AccountHash, session: SessionId) -> Option<Registration> {
         let mut range = self.range_at(place);
         let at = range.find(|at| self.held[*at].registration.entry.session == session)?;
         Some(self.take(at))
@@ -130,7 +130,7 @@ impl Shard {
     /// Returns the entries of an account.
     pub fn get(
         &self,
-        place: AccountPlace,
+        place: AccountHash,
         account: &AccountId,
     ) -> impl DoubleEndedIterator<Item = &SessionEntry> {
         let entries = self.held[self.range(place, account)].iter();
@@ -138,7 +138,7 @@ impl Shard {
     }
 
     /// Returns the account of each entry with this hash. They are nearly always the same account.
-    pub(super) fn accounts_at(&self, place: AccountPlace) -> impl ExactSizeIterator<Item = &AccountId> {
+    pub(super) fn accounts_at(&self, place: AccountHash) -> impl ExactSizeIterator<Item = &AccountId> {
         let entries = self.held[self.range_at(place)].iter();
         entries.map(|held| &held.registration.account)
     }

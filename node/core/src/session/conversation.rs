@@ -33,7 +33,7 @@ pub(super) struct Channel {
     /// Entries up to here are backlog. While offline delivery is active, they are sent in its batches.
     pub(super) backlog_until: Seq,
     /// The entries sent or skipped after `confirmed`, up to the position, in order.
-    handed: VecDeque<Handed>,
+    handed: VecDeque<SentEntry>,
     /// Consecutive entries that arrived ahead of a gap, in ascending order.
     held: VecDeque<Arc<Entry>>,
     /// The timeout of the fetch in flight.
@@ -50,7 +50,7 @@ pub(super) struct Channel {
 
 /// A sent entry, or a run of acknowledged or skipped entries identified by its last `seq`.
 #[derive(Debug)]
-struct Handed {
+struct SentEntry {
     seq: Seq,
     confirmed: bool,
     /// Whether its retries are exhausted. It is resent only at the next login or request for offline messages.
@@ -160,7 +160,7 @@ impl Channel {
         match self.handed.back_mut() {
             // Consecutive entries that need no acknowledgement share one record.
             Some(last) if last.confirmed && confirmed => last.seq = seq,
-            _ => self.handed.push_back(Handed {
+            _ => self.handed.push_back(SentEntry {
                 seq,
                 confirmed,
                 given_up: false,
@@ -247,7 +247,7 @@ impl Channel {
         self.roll_back_to(|handed| handed.given_up && !handed.confirmed);
     }
 
-    fn roll_back_to(&mut self, is_first: impl Fn(&Handed) -> bool) {
+    fn roll_back_to(&mut self, is_first: impl Fn(&SentEntry) -> bool) {
         if let Some(place) = self.handed.iter().position(is_first) {
             self.handed.truncate(place);
             self.position = Some(self.handed.back().map_or(self.confirmed, |last| last.seq));

@@ -13,7 +13,7 @@ use crate::conversation::Entry;
 use crate::id::{AccountId, ConversationId, Mid, Seq};
 use crate::session::backlog::Offline;
 use crate::session::conversation::Channel;
-use crate::session::machine::accepted::Owed;
+use crate::session::machine::accepted::PendingEchoes;
 use crate::session::machine::search::Search;
 use crate::session::unconfirmed::Unconfirmed;
 use crate::session::{Config, Effect, Event, offline_frame_bytes};
@@ -34,7 +34,7 @@ pub struct Session {
     search: Search,
     /// The number of out-of-order entries held in all conversations.
     held: usize,
-    owed: Owed,
+    owed: PendingEchoes,
     /// Whether the client has exhausted a frame's retries without acknowledging any other. Nothing is sent until a
     /// later event clears this.
     silent: bool,
@@ -72,7 +72,7 @@ impl Session {
             offline: Offline::Waiting(offline_until),
             search,
             held: 0,
-            owed: Owed::default(),
+            owed: PendingEchoes::default(),
             silent: false,
             heard: now,
             confirmed: None,

@@ -1,10 +1,10 @@
 //! The stream machine, which routes events to the relay, the publisher, the subscriptions and the operations.
 
+use super::context::EventContext;
 use super::operations::Operations;
 use super::publisher::Publisher;
 use super::relay::{self, Relay};
 use super::subscriptions::Subscriptions;
-use super::turn::Turn;
 use super::{Config, Effect, Event, Message, Operation, Outcome};
 use crate::id::NodeName;
 use crate::time::Moment;
@@ -103,10 +103,10 @@ impl Streams {
         &mut self,
         now: Moment,
         effects: &mut Vec<Effect>,
-        act: impl FnOnce(&mut Parts<'_>, &mut Turn<'_>),
+        act: impl FnOnce(&mut Parts<'_>, &mut EventContext<'_>),
     ) {
         let alone = self.view.nodes().len() == 1 && self.view.contains(&self.name);
-        let mut turn = Turn {
+        let mut turn = EventContext {
             now,
             name: &self.name,
             view: &self.view,
@@ -134,7 +134,7 @@ struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    fn event(&mut self, event: Event, turn: &mut Turn<'_>) {
+    fn event(&mut self, event: Event, turn: &mut EventContext<'_>) {
         match event {
             Event::Asked {
                 session,
@@ -190,7 +190,7 @@ impl Parts<'_> {
         }
     }
 
-    fn message(&mut self, from: &NodeName, message: Message, turn: &mut Turn<'_>) {
+    fn message(&mut self, from: &NodeName, message: Message, turn: &mut EventContext<'_>) {
         match message {
             Message::Ask {
                 request,

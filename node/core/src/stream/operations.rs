@@ -1,7 +1,7 @@
 //! The operations of this node's sessions that await a response from a room's relay or backup.
 
+use super::context::{EventContext, RelayTarget};
 use super::subscriptions::Subscriptions;
-use super::turn::{Choice, Turn};
 use super::{Effect, Message, Operation, Outcome};
 use crate::id::{NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
@@ -9,15 +9,15 @@ use std::collections::HashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Operations {
-    asked: HashMap<u64, Asked>,
+    asked: HashMap<u64, PendingOperation>,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingOperation {
     session: SessionId,
     room: VirtualRoomId,
     operation: Operation,
-    choice: Choice,
+    choice: RelayTarget,
     /// Whether one of the room's two nodes has accepted this subscription. The other is informed before the session
     /// gets its response, because a push may go through either.
     is_half_known: bool,
@@ -27,8 +27,8 @@ struct Asked {
     paused: bool,
 }
 
-impl Asked {
-    fn send(&mut self, request: u64, turn: &mut Turn<'_>) {
+impl PendingOperation {
+    fn send(&mut self, request: u64, turn: &mut EventContext<'_>) {
         self.paused = false;
         self.next = turn.now.plus_ms(turn.config.answer_timeout_ms);
         if let Some(target) = self.choice.target.clone() {
@@ -41,12 +41,12 @@ impl Asked {
         }
     }
 
-    fn pause(&mut self, turn: &Turn<'_>) {
+    fn pause(&mut self, turn: &EventContext<'_>) {
         self.paused = true;
         self.next = turn.now.plus_ms(turn.config.retry_ms);
     }
 
-    fn pass_over(&mut self, request: u64, turn: &mut Turn<'_>) {
+    fn pass_over(&mut self, request: u64, turn: &mut EventContext<'_>) {
         if self.choice.pass_over(&self.room, turn) {
             self.send(request, turn);
         } else {
@@ -66,11 +66,11 @@ impl Operations {
         session: SessionId,
         request: u64,
         (room, operation): (VirtualRoomId, Operation),
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
-        let mut choice = Choice::default();
+        let mut choice = RelayTarget::default();
         choice.begin(&room, turn);
-        let mut asked = Asked {
+        let mut asked = PendingOperation {
             session,
             room,
             operation,
@@ -90,7 +90,7 @@ impl Operations {
         request: u64,
         outcome: Outcome,
         subscriptions: &mut Subscriptions,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let Some(asked) = self.asked.get_mut(&request) else {
             return;
@@ -133,7 +133,7 @@ impl Operations {
         request: u64,
         mut outcome: Outcome,
         subscriptions: &mut Subscriptions,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let Some(asked) = self.asked.remove(&request) else {
             return;
@@ -153,7 +153,7 @@ impl Operations {
         &mut self,
         node: &NodeName,
         subscriptions: &mut Subscriptions,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         self.pass_over(
             |asked| asked.choice.is(node) && !asked.paused,
@@ -166,9 +166,9 @@ impl Operations {
     /// succeeds.
     fn pass_over(
         &mut self,
-        is_silent: impl Fn(&Asked) -> bool,
+        is_silent: impl Fn(&PendingOperation) -> bool,
         subscriptions: &mut Subscriptions,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let mut half_known = Vec::new();
         for (request, asked) in &mut self.asked {
@@ -186,7 +186,7 @@ impl Operations {
         }
     }
 
-    pub(super) fn view_changed(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn view_changed(&mut self, turn: &mut EventContext<'_>) {
         for (request, asked) in &mut self.asked {
             asked.is_half_known = false;
             asked.choice.begin(&asked.room, turn);
@@ -194,8 +194,8 @@ impl Operations {
         }
     }
 
-    pub(super) fn timer(&mut self, subscriptions: &mut Subscriptions, turn: &mut Turn<'_>) {
-        let is_over = |asked: &Asked| asked.until <= turn.now && !asked.is_half_known;
+    pub(super) fn timer(&mut self, subscriptions: &mut Subscriptions, turn: &mut EventContext<'_>) {
+        let is_over = |asked: &PendingOperation| asked.until <= turn.now && !asked.is_half_known;
         let over = self.asked.extract_if(|_, asked| is_over(asked));
         for (request, _) in over {
             let outcome = Outcome::Unavailable;

@@ -1,6 +1,6 @@
 //! The pushes of this node's sessions, kept until a relay acknowledges them.
 
-use super::turn::{Choice, Turn};
+use super::context::{EventContext, RelayTarget};
 use super::{Effect, FRAME_OVERHEAD_BYTES, Frame, Message, Verdict};
 use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
@@ -26,7 +26,7 @@ struct Publishing {
 #[derive(Debug)]
 struct Lane {
     account: AccountId,
-    choice: Choice,
+    choice: RelayTarget,
     waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
     /// The start of the current timeout: the target's last response, or the first send since.
@@ -48,7 +48,7 @@ fn weight(frame: &Frame) -> usize {
 }
 
 impl Lane {
-    fn send(&self, key: (&VirtualRoomId, SessionId), waiting: &Waiting, turn: &mut Turn<'_>) {
+    fn send(&self, key: (&VirtualRoomId, SessionId), waiting: &Waiting, turn: &mut EventContext<'_>) {
         if self.paused_until.is_some() {
             return;
         }
@@ -64,7 +64,7 @@ impl Lane {
         }
     }
 
-    fn send_all(&mut self, key: (&VirtualRoomId, SessionId), turn: &mut Turn<'_>) {
+    fn send_all(&mut self, key: (&VirtualRoomId, SessionId), turn: &mut EventContext<'_>) {
         self.progress = turn.now;
         for waiting in &self.waiting {
             self.send(key, waiting, turn);
@@ -78,14 +78,14 @@ impl Lane {
     }
 
     /// Fails over to the room's other node: at once, or after a pause if both have been tried.
-    fn pass_over(&mut self, key: (&VirtualRoomId, SessionId), turn: &mut Turn<'_>) {
+    fn pass_over(&mut self, key: (&VirtualRoomId, SessionId), turn: &mut EventContext<'_>) {
         let at_once = self.choice.pass_over(key.0, turn);
         self.paused_until = (!at_once).then_some(turn.now.plus_ms(turn.config.retry_ms));
         self.send_all(key, turn);
     }
 
     /// Drops the pushes that have outlived their lifetime, and returns their number.
-    fn expire(&mut self, turn: &Turn<'_>) -> usize {
+    fn expire(&mut self, turn: &EventContext<'_>) -> usize {
         let before = self.waiting.len();
         let lifetime_ms = turn.config.push_lifetime_ms;
         while self
@@ -111,13 +111,13 @@ impl Publisher {
         account: AccountId,
         room: &VirtualRoomId,
         frame: Frame,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let publishing = self.sessions.entry(session).or_default();
         publishing.last_number += 1;
         let number = publishing.last_number;
         let lane = publishing.lanes.entry(room.clone()).or_insert_with(|| {
-            let mut choice = Choice::default();
+            let mut choice = RelayTarget::default();
             choice.begin(room, turn);
             Lane {
                 account,
@@ -154,7 +154,7 @@ impl Publisher {
         from: &NodeName,
         (room, session, number): (&VirtualRoomId, SessionId, u64),
         verdict: Verdict,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let publishing = self.sessions.get_mut(&session);
         let Some(lane) = publishing.and_then(|publishing| publishing.lanes.get_mut(room)) else {
@@ -196,7 +196,7 @@ impl Publisher {
         }
     }
 
-    pub(super) fn unreached(&mut self, node: &NodeName, turn: &mut Turn<'_>) {
+    pub(super) fn unreached(&mut self, node: &NodeName, turn: &mut EventContext<'_>) {
         for (session, publishing) in &mut self.sessions {
             for (room, lane) in &mut publishing.lanes {
                 if lane.choice.is(node) && lane.paused_until.is_none() {
@@ -206,7 +206,7 @@ impl Publisher {
         }
     }
 
-    pub(super) fn view_changed(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn view_changed(&mut self, turn: &mut EventContext<'_>) {
         for (session, publishing) in &mut self.sessions {
             for (room, lane) in &mut publishing.lanes {
                 lane.choice.begin(room, turn);
@@ -216,7 +216,7 @@ impl Publisher {
         }
     }
 
-    pub(super) fn timer(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn timer(&mut self, turn: &mut EventContext<'_>) {
         let mut dropped = 0;
         for (session, publishing) in &mut self.sessions {
             for (room, lane) in &mut publishing.lanes {

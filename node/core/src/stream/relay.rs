@@ -1,6 +1,6 @@
 //! The rooms that this node holds, as relay or as backup, and the nodes that have subscribers.
 
-use super::turn::Turn;
+use super::context::EventContext;
 use super::{Frame, Message, Operation, Outcome, RoomState, Verdict};
 use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
@@ -79,7 +79,7 @@ impl Relay {
         request: u64,
         room: &VirtualRoomId,
         operation: Operation,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let outcome = match operation {
             Operation::Create { owner } => self.create(room, owner, turn),
@@ -113,7 +113,7 @@ impl Relay {
         self.rooms.get_mut(room).filter(|room| !room.removed)
     }
 
-    fn create(&mut self, room: &VirtualRoomId, owner: AccountId, turn: &mut Turn<'_>) -> Outcome {
+    fn create(&mut self, room: &VirtualRoomId, owner: AccountId, turn: &mut EventContext<'_>) -> Outcome {
         match self.rooms.get(room) {
             // A retry after a lost response.
             Some(held) if held.owner == owner && !held.removed => return Outcome::Done,
@@ -150,8 +150,8 @@ impl Relay {
         &mut self,
         name: &VirtualRoomId,
         by: &AccountId,
-        turn: &mut Turn<'_>,
-        change: impl FnOnce(&mut Room, &Turn<'_>) -> Outcome,
+        turn: &mut EventContext<'_>,
+        change: impl FnOnce(&mut Room, &EventContext<'_>) -> Outcome,
     ) -> Outcome {
         let Some(room) = self.known(name) else {
             return Outcome::NoSuchRoom;
@@ -173,7 +173,7 @@ impl Relay {
         (name, session, number): (VirtualRoomId, SessionId, u64),
         account: &AccountId,
         frame: &Frame,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let verdict = match self.rooms.get_mut(&name) {
             None => Verdict::Unknown,
@@ -205,7 +205,7 @@ impl Relay {
         owner: &AccountId,
         (session, number): (SessionId, u64),
         frame: &Frame,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let Some(nodes) = self.subscribers.get(room) else {
             return;
@@ -229,7 +229,7 @@ impl Relay {
         from: &NodeName,
         rooms: Vec<VirtualRoomId>,
         subscribed: bool,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let mut ended = Vec::new();
         for room in rooms {
@@ -250,7 +250,7 @@ impl Relay {
         }
     }
 
-    fn believe(&mut self, node: &NodeName, room: &VirtualRoomId, turn: &Turn<'_>) {
+    fn believe(&mut self, node: &NodeName, room: &VirtualRoomId, turn: &EventContext<'_>) {
         let believed_ms = turn.config.announce_interval_ms * ANNOUNCEMENT_INTERVALS;
         self.subscribers
             .entry(room.clone())
@@ -259,7 +259,7 @@ impl Relay {
     }
 
     /// Merges a room's state from another node.
-    pub(super) fn put(&mut self, state: RoomState, turn: &Turn<'_>) {
+    pub(super) fn put(&mut self, state: RoomState, turn: &EventContext<'_>) {
         let name = &state.room;
         // A node that has just started may receive rooms before its first view.
         let may_subscribe = |node: &&NodeName| turn.view.is_empty() || turn.view.may_have_sessions(node);
@@ -308,7 +308,7 @@ impl Relay {
     }
 
     /// Sends every room to its current relay and backup.
-    pub(super) fn view_changed(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn view_changed(&mut self, turn: &mut EventContext<'_>) {
         let names: Vec<VirtualRoomId> = self.rooms.keys().cloned().collect();
         for name in names {
             let mine = turn.owners(&name).contains(turn.name);
@@ -321,7 +321,7 @@ impl Relay {
         }
     }
 
-    fn tell_owners(&mut self, name: &VirtualRoomId, turn: &mut Turn<'_>) {
+    fn tell_owners(&mut self, name: &VirtualRoomId, turn: &mut EventContext<'_>) {
         let Some(room) = self.rooms.get_mut(name) else {
             return;
         };
@@ -344,7 +344,7 @@ impl Relay {
     }
 
     /// Removes expired rooms and announcements, and resends state that a room's other node may have missed.
-    pub(super) fn sweep(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn sweep(&mut self, turn: &mut EventContext<'_>) {
         if turn.now.since_ms(self.swept) < SWEEP_INTERVAL_MS {
             return;
         }
@@ -373,7 +373,7 @@ impl Relay {
         });
     }
 
-    fn tell_removals_again(&mut self, turn: &mut Turn<'_>) {
+    fn tell_removals_again(&mut self, turn: &mut EventContext<'_>) {
         let is_due = |room: &Room| room.removed && turn.now.since_ms(room.told) >= REMOVAL_TOLD_MS;
         let rooms = self.rooms.iter().filter(|(_, room)| is_due(room));
         let names: Vec<VirtualRoomId> = rooms.map(|(name, _)| name.clone()).collect();

@@ -1,6 +1,6 @@
 //! The subscriptions of this node's sessions, and the last frame number seen from each publisher.
 
-use super::turn::Turn;
+use super::context::EventContext;
 use super::{Effect, Form, Frame, Message};
 use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::time::Moment;
@@ -66,7 +66,13 @@ impl Subscriptions {
             .is_none_or(|rooms| rooms.len() < max || rooms.contains(room))
     }
 
-    pub(super) fn add(&mut self, session: SessionId, room: &VirtualRoomId, form: Form, turn: &mut Turn<'_>) {
+    pub(super) fn add(
+        &mut self,
+        session: SessionId,
+        room: &VirtualRoomId,
+        form: Form,
+        turn: &mut EventContext<'_>,
+    ) {
         let here = self.rooms.entry(room.clone()).or_default();
         if here.subscribers.insert(session, form).is_none() {
             self.count += 1;
@@ -75,7 +81,7 @@ impl Subscriptions {
         announce(turn, [room], true);
     }
 
-    pub(super) fn remove(&mut self, session: SessionId, room: &VirtualRoomId, turn: &mut Turn<'_>) {
+    pub(super) fn remove(&mut self, session: SessionId, room: &VirtualRoomId, turn: &mut EventContext<'_>) {
         self.leave(session, room);
         if let Some(here) = self.rooms.get_mut(room) {
             if here.subscribers.remove(&session).is_some() {
@@ -97,7 +103,7 @@ impl Subscriptions {
         }
     }
 
-    pub(super) fn closed(&mut self, session: SessionId, turn: &mut Turn<'_>) {
+    pub(super) fn closed(&mut self, session: SessionId, turn: &mut EventContext<'_>) {
         for room in self.sessions.get(&session).cloned().unwrap_or_default() {
             self.remove(session, &room, turn);
         }
@@ -108,7 +114,7 @@ impl Subscriptions {
         (room, owner): (VirtualRoomId, AccountId),
         (session, number): (SessionId, u64),
         frame: Frame,
-        turn: &mut Turn<'_>,
+        turn: &mut EventContext<'_>,
     ) {
         let Some(here) = self.rooms.get_mut(&room) else {
             return;
@@ -131,7 +137,7 @@ impl Subscriptions {
 
     /// Records that a node does not know these rooms. One node may have missed a room, so its subscriptions end only
     /// when both report it.
-    pub(super) fn ended(&mut self, from: &NodeName, rooms: &[VirtualRoomId], turn: &Turn<'_>) {
+    pub(super) fn ended(&mut self, from: &NodeName, rooms: &[VirtualRoomId], turn: &EventContext<'_>) {
         let believed_ms = turn.config.announce_interval_ms * ENDED_INTERVALS;
         for name in rooms {
             let Some(here) = self.rooms.get_mut(name) else {
@@ -151,12 +157,12 @@ impl Subscriptions {
         }
     }
 
-    pub(super) fn view_changed(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn view_changed(&mut self, turn: &mut EventContext<'_>) {
         self.announced = turn.now;
         announce(turn, self.rooms.keys(), true);
     }
 
-    pub(super) fn timer(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn timer(&mut self, turn: &mut EventContext<'_>) {
         if turn.now.since_ms(self.announced) < turn.config.announce_interval_ms {
             return;
         }
@@ -170,7 +176,11 @@ impl Subscriptions {
 }
 
 /// Announces the rooms to both relay and backup, because either may forward pushes.
-fn announce<'a>(turn: &mut Turn<'_>, rooms: impl IntoIterator<Item = &'a VirtualRoomId>, subscribed: bool) {
+fn announce<'a>(
+    turn: &mut EventContext<'_>,
+    rooms: impl IntoIterator<Item = &'a VirtualRoomId>,
+    subscribed: bool,
+) {
     let mut by_owner: BTreeMap<NodeName, Vec<VirtualRoomId>> = BTreeMap::new();
     for room in rooms {
         for owner in turn.owners(room) {

@@ -1,6 +1,6 @@
 //! Ends a connection: when it closes, what its session releases, and the closing handshake.
 
-use super::{Connection, Socket, TurnedAway};
+use super::{Connection, Rejection, Socket};
 use crate::outbox::Outbox;
 use crate::receipt;
 use crate::unread::Unread;
@@ -26,7 +26,7 @@ impl Connection {
     pub(crate) fn turn_away(&mut self, mut why: String) {
         why.truncate(why.floor_char_boundary(CLOSE_TEXT_BYTES_MAX));
         let pause_ms = random::jittered_ms(TURNED_AWAY_MS);
-        self.turned_away = Some(Box::new(TurnedAway {
+        self.turned_away = Some(Box::new(Rejection {
             closes_at: clock::now().plus_ms(pause_ms),
             why,
         }));

@@ -1,7 +1,7 @@
 //! Turns WebSocket messages into frames. A frame is one message, except that big data may span several.
 
 use super::{Connection, Wake, commands};
-use crate::arriving::{Arriving, PING_BYTES, STANDSTILL};
+use crate::partial_frame::{PING_BYTES, PartialFrame, STANDSTILL};
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::task::{Context, Poll};
@@ -17,7 +17,7 @@ const UNKNOWN_COMMAND: i8 = 0;
 pub(crate) const LOGIN_FRAME_BYTES_MAX: &str = "limits.login_frame_bytes_max";
 
 /// A big-data frame that is being assembled.
-pub(super) struct Begun {
+pub(super) struct PartialBigData {
     assembler: BigDataAssembler,
     /// The error has been sent already.
     is_refused: bool,
@@ -26,7 +26,7 @@ pub(super) struct Begun {
 impl Connection {
     /// Starts assembling a big-data frame from the following messages.
     pub(crate) fn begin_big_data(&mut self, assembler: BigDataAssembler) {
-        self.begun = Some(Box::new(Begun {
+        self.begun = Some(Box::new(PartialBigData {
             assembler,
             is_refused: false,
         }));
@@ -35,7 +35,7 @@ impl Connection {
     /// Starts skipping a rejected big-data frame. Its remaining messages are counted and discarded.
     pub(crate) fn pass_over_big_data(&mut self, mut assembler: BigDataAssembler) {
         assembler.pass_over();
-        self.begun = Some(Box::new(Begun {
+        self.begun = Some(Box::new(PartialBigData {
             assembler,
             is_refused: true,
         }));
@@ -92,7 +92,7 @@ impl Connection {
             return Poll::Pending;
         }
         let (pool, now) = (&self.edge.inbound, clock::now());
-        Arriving::note(&mut self.arriving, pool, bytes, collected.is_some(), now);
+        PartialFrame::note(&mut self.arriving, pool, bytes, collected.is_some(), now);
         let Some(arriving) = &self.arriving else {
             return Poll::Pending;
         };

@@ -5,7 +5,7 @@ use crate::links::Links;
 use crate::quota::Usage;
 use crate::refresh::Refreshes;
 use crate::settings::Settings;
-use crate::status::Figures;
+use crate::status::Stats;
 use crate::{Identity, Invitation, Via, clusters, directory, keys};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -20,7 +20,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::feature::Feature;
 use tim_federation::{Address, ClusterId, Ed25519Key};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tokio::sync::{broadcast, watch};
 
 const CHANGES_MAX: usize = 4_096;
@@ -50,7 +50,7 @@ pub struct Network {
     pub(crate) directory: directory::State,
     pub(crate) refreshes: Refreshes,
     pub(crate) changes: broadcast::Sender<HostChange>,
-    pub(crate) figures: Mutex<Figures>,
+    pub(crate) figures: Mutex<Stats>,
     pub(crate) clock_check: tokio::sync::OnceCell<()>,
     has_databases: watch::Sender<bool>,
 }
@@ -201,9 +201,11 @@ impl Network {
         {
             let observed = format!("it needs feature level {}", Feature::Federation.level().0);
             let report = Report::new(&causes::FEDERATION_INACTIVE, observed);
-            self.runtime.board.raise(Place::Federation, Effect::Told, report);
+            self.runtime
+                .health
+                .raise(Component::Federation, Effect::Told, report);
             self.until_active().await;
-            self.runtime.board.clear(&Place::Federation);
+            self.runtime.health.clear(&Component::Federation);
         }
         std::future::pending::<()>().await;
     }

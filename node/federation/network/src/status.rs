@@ -30,7 +30,7 @@ pub struct Status {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Figures {
+pub(crate) struct Stats {
     pub(crate) hosted: u64,
     /// The hosted addresses that the first scan has passed to the directory, while it runs.
     pub(crate) scanned: Option<u64>,
@@ -42,7 +42,7 @@ pub(crate) struct Figures {
     oldest_owed: Duration,
 }
 
-impl Figures {
+impl Stats {
     pub(crate) fn count_lookup(&mut self, has_succeeded: bool) {
         self.lookups += u64::from(has_succeeded);
         self.failed_lookups += u64::from(!has_succeeded);

@@ -41,7 +41,7 @@ impl Databases {
     pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {
         let query = BlockQuery {
             now_ms: DUPLICATE_BLOCKED_UNTIL_MS - 1,
-            said_after_ms: 0,
+            set_after_ms: 0,
             after: None,
         };
         let page = self.database(name)?.list_blocks(query).await;
@@ -51,18 +51,18 @@ impl Databases {
         Ok(blocks.iter().filter(is_duplicate).count())
     }
 
-    /// Returns up to `most` active blocks of one database that were set after `said_after_ms`.
+    /// Returns up to `most` active blocks of one database that were set after `set_after_ms`.
     #[crate::boxed]
     pub async fn list_blocks(
         &self,
         name: &DatabaseName,
-        said_after_ms: i64,
+        set_after_ms: i64,
         most: usize,
     ) -> Result<Vec<Block>, Report> {
         let database = self.database(name)?;
         let mut query = BlockQuery {
             now_ms: crate::clock::wall_ms(),
-            said_after_ms,
+            set_after_ms,
             after: None,
         };
         let mut all = Vec::new();

@@ -48,7 +48,7 @@ impl Databases {
             };
             tasks.push((name, tokio::spawn(keep(manager))));
         }
-        self.board.set_parts(tasks.len());
+        self.registry.set_parts(tasks.len());
     }
 
     /// Sets the size of every pool. It takes effect with the next probe.
@@ -71,7 +71,7 @@ impl Databases {
             let Some(index) = tasks.iter().position(|(known, _)| known == name) else {
                 return;
             };
-            self.board.set_parts(tasks.len() - 1);
+            self.registry.set_parts(tasks.len() - 1);
             tasks.remove(index).1
         };
         task.abort();
@@ -124,8 +124,8 @@ impl Databases {
     /// Records that a database is open and migrated.
     pub(super) fn is_open_now(&self, name: &DatabaseName) {
         self.health.answered(name, true);
-        self.board
-            .clear(&crate::board::Place::Database(name.as_str().to_owned()));
+        self.registry
+            .clear(&crate::health::Component::Database(name.as_str().to_owned()));
         let is_new = self
             .declared
             .opened

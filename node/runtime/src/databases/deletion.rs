@@ -5,7 +5,9 @@ use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{DeletedId, Deletion, Detached, Removal, Retention, StoreError, WalkCursor, Walked};
+use tim_store::{
+    DeletedId, Deletion, Detached, Removal, Retention, RetentionCursor, StoreError, TrimmedPage,
+};
 
 forward! {
     pub fn begin_deletion(wanted: &Deletion, unknown_too: bool) -> Option<Deletion>
@@ -50,8 +52,8 @@ impl Databases {
         &self,
         name: &DatabaseName,
         retention: &Retention,
-        behind: Option<WalkCursor>,
-    ) -> Result<Walked, Report> {
+        behind: Option<RetentionCursor>,
+    ) -> Result<TrimmedPage, Report> {
         let database = self.database(name)?;
         let now_ns = crate::clock::wall_ns();
         let walk = async {
@@ -64,7 +66,7 @@ impl Databases {
             }
             Ok(walked)
         };
-        let result: Result<Walked, StoreError> = Box::pin(walk).await;
+        let result: Result<TrimmedPage, StoreError> = Box::pin(walk).await;
         self.note(name, &result, true);
         result.map_err(|error| error.report())
     }

@@ -99,7 +99,7 @@ impl Databases {
         let mut replicas = Vec::new();
         for name in &declared {
             let required = required.contains(&name);
-            if required || self.is_open(name) && self.trouble_at(name).is_none() {
+            if required || self.is_open(name) && self.error_at(name).is_none() {
                 let database = self.store.database(name)?;
                 replicas.push(BootstrapReplica { database, required });
             }

@@ -1,6 +1,6 @@
 //! The health of each database, derived from the outcomes of operations and probes.
 
-use crate::board::{Board, Effect, Place};
+use crate::health::{Component, Effect, HealthRegistry};
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -89,7 +89,7 @@ struct Failure {
 /// The current failure of each database.
 #[derive(Debug)]
 pub(super) struct DatabaseHealth {
-    board: Arc<Board>,
+    registry: Arc<HealthRegistry>,
     failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
@@ -98,9 +98,9 @@ pub(super) struct DatabaseHealth {
 }
 
 impl DatabaseHealth {
-    pub(super) fn new(board: Arc<Board>) -> Self {
+    pub(super) fn new(registry: Arc<HealthRegistry>) -> Self {
         Self {
-            board,
+            registry,
             failures: Mutex::default(),
             count: AtomicUsize::new(0),
             answers: RwLock::default(),
@@ -214,8 +214,8 @@ impl DatabaseHealth {
         };
         failures.insert(database.clone(), failure);
         self.count.store(failures.len(), Ordering::Relaxed);
-        self.board
-            .raise(Place::Database(database.as_str().to_owned()), effect, report);
+        self.registry
+            .raise(Component::Database(database.as_str().to_owned()), effect, report);
     }
 
     /// Records a successful operation.
@@ -236,7 +236,8 @@ impl DatabaseHealth {
         if failures.get(database).is_some_and(is_over) {
             failures.remove(database);
             self.count.store(failures.len(), Ordering::Relaxed);
-            self.board.clear(&Place::Database(database.as_str().to_owned()));
+            self.registry
+                .clear(&Component::Database(database.as_str().to_owned()));
         }
     }
 
@@ -244,7 +245,8 @@ impl DatabaseHealth {
     pub(super) fn retain(&self, keep: impl Fn(&DatabaseName) -> bool) {
         let mut failures = self.failures.lock();
         for (database, _) in failures.extract_if(|database, _| !keep(database)) {
-            self.board.clear(&Place::Database(database.as_str().to_owned()));
+            self.registry
+                .clear(&Component::Database(database.as_str().to_owned()));
         }
         self.count.store(failures.len(), Ordering::Relaxed);
     }
@@ -323,21 +325,21 @@ mod tests {
 
     #[test]
     fn disk_full_error_is_cleared_only_by_a_write() {
-        let board = Arc::new(Board::default());
-        let health = DatabaseHealth::new(board.clone());
+        let registry = Arc::new(HealthRegistry::default());
+        let health = DatabaseHealth::new(registry.clone());
         let full = StoreError::DiskFull {
             database: database(),
             place: "/data/d0.db".to_owned(),
         };
         health.failed(&database(), &full, true, crate::clock::now());
-        assert!(board.is_ready(), "reads go on");
+        assert!(registry.is_ready(), "reads go on");
         assert!(!health.refuses_reads(&database(), crate::clock::now()));
         assert!(health.refuses_writes(&database(), crate::clock::now()).is_some());
         health.answered(&database(), false);
         assert!(health.at(&database()).is_some());
         health.answered(&database(), true);
         assert!(health.at(&database()).is_none() && health.is_healthy());
-        assert!(board.reports().is_empty());
+        assert!(registry.reports().is_empty());
     }
 
     fn rejected() -> StoreError {
@@ -349,18 +351,18 @@ mod tests {
 
     #[test]
     fn unknown_errors_are_reported_at_once_and_cost_readiness_when_no_write_succeeds() {
-        let board = Arc::new(Board::default());
-        let health = DatabaseHealth::new(board.clone());
+        let registry = Arc::new(HealthRegistry::default());
+        let health = DatabaseHealth::new(registry.clone());
         let start = crate::clock::now();
         health.failed(&database(), &rejected(), true, start);
-        assert!(board.is_ready() && board.reports().len() == 1);
+        assert!(registry.is_ready() && registry.reports().len() == 1);
         let later = start.plus_ms(REFUSE_AFTER_MS);
         health.failed(&database(), &rejected(), false, later);
-        assert!(board.is_ready(), "failed reads do not count");
+        assert!(registry.is_ready(), "failed reads do not count");
         health.answered(&database(), false);
         health.probed(&database(), &Ok(()), Successes::default(), later);
         health.failed(&database(), &rejected(), true, later);
-        assert!(!board.is_ready());
+        assert!(!registry.is_ready());
         assert!(health.refuses_writes(&database(), later).is_none());
         health.probed(
             &database(),
@@ -369,7 +371,7 @@ mod tests {
             later.plus_ms(QUIET_MS),
         );
         assert!(
-            board.reports().is_empty(),
+            registry.reports().is_empty(),
             "an unready node gets no writes to recover by"
         );
         let locked = StoreError::Contention {
@@ -377,24 +379,24 @@ mod tests {
             attempts: 6,
         };
         health.failed(&database(), &locked, true, later);
-        assert_eq!(board.reports().len(), 1);
+        assert_eq!(registry.reports().len(), 1);
         health.answered(&database(), true);
-        assert!(board.reports().is_empty());
+        assert!(registry.reports().is_empty());
     }
 
     #[test]
     fn failed_probe_is_cleared_only_by_a_probe_and_leaves_reads_alone() {
-        let board = Arc::new(Board::default());
-        let health = DatabaseHealth::new(board.clone());
+        let registry = Arc::new(HealthRegistry::default());
+        let health = DatabaseHealth::new(registry.clone());
         let now = crate::clock::now();
         health.probed(&database(), &Err(rejected()), Successes::default(), now);
         health.answered(&database(), true);
-        assert!(!board.is_ready());
+        assert!(!registry.is_ready());
         let later = now.plus_ms(REFUSE_AFTER_MS);
         assert!(health.refuses_writes(&database(), later).is_some());
         assert!(!health.refuses_reads(&database(), later));
         health.probed(&database(), &Ok(()), Successes::default(), later);
-        assert!(board.is_ready());
+        assert!(registry.is_ready());
     }
 
     #[test]
@@ -419,8 +421,8 @@ mod tests {
 
     #[test]
     fn timeout_costs_readiness_and_refuses_requests_only_if_it_lasts() {
-        let board = Arc::new(Board::default());
-        let health = DatabaseHealth::new(board.clone());
+        let registry = Arc::new(HealthRegistry::default());
+        let health = DatabaseHealth::new(registry.clone());
         let silent = StoreError::Timeout {
             database: database(),
             reason: DriverError::timeout(),
@@ -434,7 +436,7 @@ mod tests {
         ];
         for hiccup in meet {
             hiccup();
-            assert!(!board.is_ready());
+            assert!(!registry.is_ready());
             let now = crate::clock::now();
             assert!(
                 health.refuses_writes(&database(), now).is_none(),
@@ -445,7 +447,7 @@ mod tests {
             assert!(health.refuses_writes(&database(), later).is_some());
             assert!(health.refuses_reads(&database(), later));
             health.answered(&database(), false);
-            assert!(board.is_ready());
+            assert!(registry.is_ready());
         }
     }
 

@@ -103,7 +103,7 @@ impl Manager {
             if let Err(error) = Box::pin(self.probe(database)).await {
                 self.remove_if_foreign(&error, used);
             }
-            let is_failing = self.databases.trouble_at(&self.name).is_some();
+            let is_failing = self.databases.error_at(&self.name).is_some();
             tokio::time::sleep(if is_failing {
                 self.retry_interval
             } else {

@@ -34,7 +34,7 @@ impl Databases {
         id: MemberStateId,
         change: MemberStateChange,
     ) -> Result<MemberStateOutcome, Report> {
-        if let Some(report) = self.trouble_of(&id.conversation) {
+        if let Some(report) = self.write_error_of(&id.conversation) {
             return Err(report);
         }
         let (name, _) = self.place(&id.conversation.0);

@@ -53,8 +53,8 @@ pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use waiting::Waiting;
 
-use crate::board::Board;
 use crate::coalescing::CoalescingQueue;
+use crate::health::HealthRegistry;
 use arc_swap::ArcSwap;
 use batcher::Batcher;
 use cursors::MoveJob;
@@ -106,7 +106,7 @@ pub struct Databases {
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
-    board: Arc<Board>,
+    registry: Arc<HealthRegistry>,
     health: DatabaseHealth,
     stats: StatsCache,
     /// Limits concurrent member lists of large rooms.
@@ -146,7 +146,7 @@ impl Default for Queues {
 }
 
 impl Databases {
-    pub fn new(store: Store, map: Arc<PartitionMap>, board: Arc<Board>) -> Self {
+    pub fn new(store: Store, map: Arc<PartitionMap>, registry: Arc<HealthRegistry>) -> Self {
         Self {
             store,
             map: ArcSwap::new(map),
@@ -164,8 +164,8 @@ impl Databases {
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
-            health: DatabaseHealth::new(Arc::clone(&board)),
-            board,
+            health: DatabaseHealth::new(Arc::clone(&registry)),
+            registry,
             stats: StatsCache::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
@@ -211,7 +211,7 @@ impl Databases {
     }
 
     /// Returns the error, if any, for which a conversation's database currently refuses messages.
-    pub fn trouble_of(&self, conversation: &ConversationId) -> Option<Report> {
+    pub fn write_error_of(&self, conversation: &ConversationId) -> Option<Report> {
         if self.health.is_healthy() {
             return None;
         }
@@ -225,7 +225,7 @@ impl Databases {
     }
 
     /// Returns the current error of a database, if any.
-    pub fn trouble_at(&self, database: &DatabaseName) -> Option<Report> {
+    pub fn error_at(&self, database: &DatabaseName) -> Option<Report> {
         self.health.at(database)
     }
 

@@ -72,7 +72,7 @@ impl Databases {
         position: &Position,
     ) -> Option<Seq> {
         let cursor = position.cursor(&job.account, job.class);
-        let newcomers = position.newcomers_cursor(&job.account, job.class);
+        let newcomers = position.initial_cursor(&job.account, job.class);
         if cursor == newcomers {
             return Some(cursor);
         }

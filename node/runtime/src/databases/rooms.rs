@@ -16,7 +16,7 @@ const SHORT_LIST_MEMBERS: u32 = 5_000;
 
 impl Databases {
     /// Waits for a permit to list the members of a large room. A small room needs none.
-    pub async fn turn_for(&self, members: u32) -> Option<SemaphorePermit<'_>> {
+    pub async fn member_list_permit(&self, members: u32) -> Option<SemaphorePermit<'_>> {
         if members <= SHORT_LIST_MEMBERS {
             return None;
         }

@@ -3,7 +3,7 @@
 use super::Databases;
 use std::collections::HashSet;
 use tim_catalogue::Report;
-use tim_core::conversation::{Relation, Relations, Side, may_send_as_vouched};
+use tim_core::conversation::{Relation, Relations, Side, may_send_preauthorised};
 use tim_core::id::{AccountId, ConversationId};
 use tim_core::placement;
 use tim_store::{AccountList, Listed, ListedConversation};
@@ -86,7 +86,7 @@ impl Databases {
         let blockers = accounts
             .iter()
             .zip(states)
-            .filter(|(account, state)| may_send_as_vouched(state, sender, account).is_err());
+            .filter(|(account, state)| may_send_preauthorised(state, sender, account).is_err());
         Ok(blockers.map(|(account, _)| account.clone()).collect())
     }
 

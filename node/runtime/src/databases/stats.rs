@@ -74,7 +74,7 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
 }
 
 async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
-    if databases.trouble_at(name).is_some() {
+    if databases.error_at(name).is_some() {
         // Adds no load to an unhealthy database.
         return None;
     }

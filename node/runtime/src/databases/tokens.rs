@@ -78,7 +78,7 @@ impl Databases {
     /// Deletes a database's expired tokens and blocks. They have no effect, so a failure is only logged.
     #[crate::boxed]
     pub async fn sweep_expired(&self, name: &DatabaseName) {
-        if self.trouble_at(name).is_some() {
+        if self.error_at(name).is_some() {
             return;
         }
         if let Ok(database) = self.store.database(name)

@@ -265,7 +265,7 @@ impl Databases {
             let mut cursor = position.cursor(&job.account, job.class);
             // An empty conversation needs no cursor.
             if *is_new && position.head > Seq(0) && !position.has_cursor(job.class) {
-                cursor = position.newcomers_cursor(&job.account, job.class);
+                cursor = position.initial_cursor(&job.account, job.class);
                 let begins = CursorAdvance {
                     conversation: query.conversation,
                     epoch: query.epoch,

@@ -53,7 +53,7 @@ impl Databases {
         let mut waiting = Vec::new();
         for (conversation, position) in conversations.into_iter().zip(positions) {
             let cursor = match is_new {
-                true => position.newcomers_cursor(account, class),
+                true => position.initial_cursor(account, class),
                 false => position.cursor(account, class),
             };
             if cursor < position.head {

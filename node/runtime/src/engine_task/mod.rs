@@ -35,7 +35,7 @@ pub struct Parts {
     pub databases: Arc<Databases>,
     pub peers: Arc<Peers>,
     /// Is notified when accounts go offline or return.
-    pub comings: Arc<dyn Departures>,
+    pub departures: Arc<dyn Departures>,
     pub metrics: Arc<Metrics>,
     pub limits: tim_config::Limits,
     pub devices: DeviceLimits,

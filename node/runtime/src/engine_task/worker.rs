@@ -169,7 +169,7 @@ impl Worker {
                     self.parts.metrics.lookup_duration.record(seconds, &[]);
                 }
             }
-            Input::Imported(opened, _) => self.parts.comings.imported(opened),
+            Input::Imported(opened, _) => self.parts.departures.imported(opened),
             Input::View(view) if shard.has_registrar() => {
                 self.repairing = Some(Instant::now());
                 self.parts.databases.set_nodes(view.nodes().len());
@@ -279,8 +279,8 @@ impl Sink for Worker {
                     drop(sessions.post(session, SessionInput::LogOut));
                 }
             }
-            Effect::Gone(departures) => self.parts.comings.gone(departures),
-            Effect::Back(registrations) => self.parts.comings.back(registrations),
+            Effect::Gone(departures) => self.parts.departures.gone(departures),
+            Effect::Back(registrations) => self.parts.departures.back(registrations),
             Effect::PresenceStore(request) => {
                 if let Some(redis) = &self.parts.redis {
                     redis.request(&self.parts.name, request);

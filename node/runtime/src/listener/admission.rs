@@ -21,7 +21,7 @@ pub struct Admission {
     /// Connections beyond that limit, which are being rejected.
     turned_away: Counted,
     /// Unauthenticated connections, both WebSocket and HTTP.
-    strangers: Arc<Strangers>,
+    strangers: Arc<Unauthenticated>,
 }
 
 #[derive(Debug)]
@@ -32,9 +32,9 @@ struct Counted {
 
 /// A permit for one connection, released on drop.
 #[derive(Debug)]
-pub struct Place(Arc<AtomicUsize>);
+pub struct Permit(Arc<AtomicUsize>);
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -48,8 +48,8 @@ impl Counted {
         }
     }
 
-    fn take(&self) -> Option<Place> {
-        let place = Place(Arc::clone(&self.taken));
+    fn take(&self) -> Option<Permit> {
+        let place = Permit(Arc::clone(&self.taken));
         // Increment first, so that two concurrent callers cannot both get the last permit.
         (self.taken.fetch_add(1, Ordering::Relaxed) < self.most).then_some(place)
     }
@@ -57,7 +57,7 @@ impl Counted {
 
 /// The unauthenticated connections.
 #[derive(Debug)]
-struct Strangers {
+struct Unauthenticated {
     most: usize,
     line: Mutex<Line>,
 }
@@ -66,19 +66,19 @@ struct Strangers {
 struct Line {
     next: u64,
     /// Evictable connections, by arrival number.
-    waiting: BTreeMap<u64, Arc<Call>>,
+    waiting: BTreeMap<u64, Arc<EvictionSignal>>,
     /// The number of connections that are exempt from eviction because their login is being processed.
     busy: usize,
 }
 
 /// Signals a connection that it is evicted, to free its permit or its memory.
 #[derive(Debug, Default)]
-pub struct Call {
+pub struct EvictionSignal {
     to_go: AtomicBool,
     waker: AtomicWaker,
 }
 
-impl Call {
+impl EvictionSignal {
     /// Evicts the connection.
     pub fn to_go(&self) {
         self.to_go.store(true, Ordering::Release);
@@ -98,22 +98,22 @@ impl Call {
 
 /// The permit of one unauthenticated connection.
 #[derive(Debug)]
-pub struct StrangerPlace {
-    strangers: Arc<Strangers>,
+pub struct UnauthenticatedPermit {
+    strangers: Arc<Unauthenticated>,
     number: u64,
-    call: Arc<Call>,
+    call: Arc<EvictionSignal>,
     is_busy: bool,
 }
 
 /// The result of admitting a new connection.
 #[derive(Debug)]
 pub struct Admitted {
-    pub place: StrangerPlace,
+    pub place: UnauthenticatedPermit,
     /// An older connection was evicted to make room.
     pub another_yields: bool,
 }
 
-impl Strangers {
+impl Unauthenticated {
     fn admit(self: &Arc<Self>) -> Option<Admitted> {
         let mut line = self.line.lock();
         let yielding = if line.waiting.len() + line.busy < self.most {
@@ -121,7 +121,7 @@ impl Strangers {
         } else {
             Some(line.waiting.pop_first()?.1)
         };
-        let (number, call) = (line.next, Arc::new(Call::default()));
+        let (number, call) = (line.next, Arc::new(EvictionSignal::default()));
         line.next += 1;
         line.waiting.insert(number, Arc::clone(&call));
         drop(line);
@@ -129,7 +129,7 @@ impl Strangers {
             yielding.to_go();
         }
         Some(Admitted {
-            place: StrangerPlace {
+            place: UnauthenticatedPermit {
                 strangers: Arc::clone(self),
                 number,
                 call,
@@ -140,7 +140,7 @@ impl Strangers {
     }
 }
 
-impl StrangerPlace {
+impl UnauthenticatedPermit {
     /// Exempts the connection from eviction while its login is processed. It keeps its position in the eviction order.
     pub fn set_busy(&mut self, busy: bool) {
         let mut line = self.strangers.line.lock();
@@ -160,7 +160,7 @@ impl StrangerPlace {
     }
 }
 
-impl Drop for StrangerPlace {
+impl Drop for UnauthenticatedPermit {
     fn drop(&mut self) {
         let mut line = self.strangers.line.lock();
         if self.is_busy {
@@ -177,7 +177,7 @@ impl Admission {
         Self {
             connections: Counted::new(limits.connections_max),
             turned_away: Counted::new(TURNED_AWAY_MAX),
-            strangers: Arc::new(Strangers {
+            strangers: Arc::new(Unauthenticated {
                 most: limits.unauthenticated_max as usize,
                 line: Mutex::default(),
             }),
@@ -185,12 +185,12 @@ impl Admission {
     }
 
     /// Returns a permit for one WebSocket connection, or `None` at the limit.
-    pub fn connection(&self) -> Option<Place> {
+    pub fn connection(&self) -> Option<Permit> {
         self.connections.take()
     }
 
     /// Returns a permit for a connection beyond the limit, which is kept only to be rejected.
-    pub fn turned_away(&self) -> Option<Place> {
+    pub fn turned_away(&self) -> Option<Permit> {
         self.turned_away.take()
     }
 
@@ -219,7 +219,7 @@ mod tests {
         })
     }
 
-    fn has_to_go(place: &StrangerPlace) -> bool {
+    fn has_to_go(place: &UnauthenticatedPermit) -> bool {
         place.poll_yields(&Context::from_waker(Waker::noop())).is_ready()
     }
 
@@ -229,7 +229,7 @@ mod tests {
         let (one, two) = (admission.connection(), admission.connection());
         assert!(one.is_some() && two.is_some());
         assert!(admission.connection().is_none());
-        let told: Vec<Place> = std::iter::from_fn(|| admission.turned_away()).collect();
+        let told: Vec<Permit> = std::iter::from_fn(|| admission.turned_away()).collect();
         assert_eq!(told.len(), TURNED_AWAY_MAX as usize);
         drop(one);
         assert_eq!(admission.taken(), 1);

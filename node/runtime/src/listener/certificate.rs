@@ -4,8 +4,8 @@
 //! A missing, half-written or expired file leaves the previous certificate in use. Open connections are not affected.
 
 use super::TlsSource;
-use crate::board::{Board, Effect, Place};
 use crate::clock;
+use crate::health::{Component, Effect, HealthRegistry};
 use crate::supervisor::Supervisor;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -56,12 +56,18 @@ impl ListenersTls {
     }
 
     /// Starts serving and reloading certificates. Call it once the node's own certificate is loaded.
-    pub fn begin(&self, trust: &Trust, interval: Duration, board: &Arc<Board>, supervisor: &mut Supervisor) {
+    pub fn begin(
+        &self,
+        trust: &Trust,
+        interval: Duration,
+        health: &Arc<HealthRegistry>,
+        supervisor: &mut Supervisor,
+    ) {
         for listener in self.all() {
             // Set only once, because `Trust` reloads its own files.
             let _ = listener.node.set(trust.clone());
             if listener.files.is_some() {
-                let following = Arc::clone(listener).follow(trust.clone(), interval, Arc::clone(board));
+                let following = Arc::clone(listener).follow(trust.clone(), interval, Arc::clone(health));
                 supervisor.run("certificate of a listener", following);
             }
         }
@@ -114,14 +120,14 @@ impl ListenerTls {
     }
 
     /// Reloads the files periodically until the process ends.
-    async fn follow(self: Arc<Self>, trust: Trust, interval: Duration, board: Arc<Board>) {
+    async fn follow(self: Arc<Self>, trust: Trust, interval: Duration, health: Arc<HealthRegistry>) {
         let mut failures = 0;
         loop {
             let (listener, trust) = (Arc::clone(&self), trust.clone());
             // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
             if let Ok(looked) = tokio::task::spawn_blocking(move || listener.look(&trust)).await {
                 failures = if looked.is_ok() { 0 } else { failures + 1 };
-                self.tell(looked, failures, &board);
+                self.tell(looked, failures, &health);
             }
             tokio::time::sleep(interval).await;
         }
@@ -156,10 +162,10 @@ impl ListenerTls {
         Ok(())
     }
 
-    fn tell(&self, looked: Result<(), Report>, failures: u32, board: &Board) {
-        let place = Place::Certificate(self.section);
+    fn tell(&self, looked: Result<(), Report>, failures: u32, health: &HealthRegistry) {
+        let place = Component::Certificate(self.section);
         let Err(report) = looked else {
-            board.clear(&place);
+            health.clear(&place);
             return;
         };
         let shows = self.issued.borrow().is_some();
@@ -173,7 +179,7 @@ impl ListenerTls {
             ),
         };
         let observed = format!("listeners.{}: {}; {consequence}", self.section, report.observed());
-        board.raise(place, effect, Report::new(report.cause(), observed));
+        health.raise(place, effect, Report::new(report.cause(), observed));
     }
 }
 

@@ -9,7 +9,7 @@ mod parts;
 mod proxies;
 mod read_ahead;
 
-pub use admission::{Admission, Call, Place, StrangerPlace};
+pub use admission::{Admission, EvictionSignal, Permit, UnauthenticatedPermit};
 pub use certificate::{ListenerTls, ListenersTls};
 pub use flow::{Flow, LARGE_BYTES};
 pub use proxies::Proxies;
@@ -115,7 +115,7 @@ pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) ->
 
 /// A listener's proxy, TLS and admission settings.
 #[derive(Clone)]
-pub struct Door {
+pub struct ListenerOptions {
     /// The proxies that may report client addresses.
     pub proxies: Arc<Proxies>,
     /// `None` for a plain listener.
@@ -124,9 +124,9 @@ pub struct Door {
     pub limited_by: Option<(Arc<Admission>, Arc<Metrics>)>,
 }
 
-impl Door {
+impl ListenerOptions {
     /// Returns a permit for a new socket, or `None` if the listener has no limit. Fails at the limit.
-    fn place(&self) -> Result<Option<StrangerPlace>, Full> {
+    fn place(&self) -> Result<Option<UnauthenticatedPermit>, Full> {
         let Some((admission, metrics)) = &self.limited_by else {
             return Ok(None);
         };
@@ -148,7 +148,7 @@ pub struct Arrival {
     pub remote: SocketAddr,
     peer_is_loopback: bool,
     pub flow: Arc<Flow>,
-    place: Arc<Mutex<Option<StrangerPlace>>>,
+    place: Arc<Mutex<Option<UnauthenticatedPermit>>>,
 }
 
 impl Arrival {
@@ -158,7 +158,7 @@ impl Arrival {
     }
 
     /// Takes the socket's permit, for a connection that outlives HTTP. Otherwise it is released when the socket closes.
-    pub fn take_place(&self) -> Option<StrangerPlace> {
+    pub fn take_place(&self) -> Option<UnauthenticatedPermit> {
         self.place.lock().take()
     }
 
@@ -197,7 +197,7 @@ struct Full;
 
 /// Accepts and serves until the process stops.
 #[crate::boxed]
-pub async fn serve(bound: BoundListener, router: Router, door: Door, mut stop: Stop) {
+pub async fn serve(bound: BoundListener, router: Router, door: ListenerOptions, mut stop: Stop) {
     loop {
         let (socket, remote) = tokio::select! {
             () = stop.stopped() => return,
@@ -219,7 +219,7 @@ pub async fn serve(bound: BoundListener, router: Router, door: Door, mut stop: S
 }
 
 /// Serves one socket: the PROXY header, then TLS, then HTTP.
-async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router, door: Door) {
+async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router, door: ListenerOptions) {
     let Some(source) = door.proxies.source(&mut socket, arrival.remote).await else {
         return;
     };
@@ -241,7 +241,7 @@ pub trait TlsSource: Send + Sync + 'static {
 }
 
 /// Rejects a connection with one non-blocking write, so that an unauthenticated client cannot make the node wait.
-fn turn_away(socket: &TcpStream, door: &Door) {
+fn turn_away(socket: &TcpStream, door: &ListenerOptions) {
     if door.tls.is_some() {
         return;
     }

@@ -1,8 +1,8 @@
 //! The stream that carries deliveries and lookups to one peer, and the calls that replace it for older nodes.
 
 use super::ToPeer;
+use super::context::PeerContext;
 use super::stream::Stream;
-use super::way::Way;
 use crate::engine::{Engine, Input};
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ pub(super) enum Transport {
 
 impl Transport {
     /// Returns `None` if the peer is unreachable.
-    pub(super) async fn open(way: &Way, presence: &mpsc::Sender<ToPeer>) -> Option<Self> {
+    pub(super) async fn open(way: &PeerContext, presence: &mpsc::Sender<ToPeer>) -> Option<Self> {
         let link = way.links.link(&way.to).await.ok()?;
         let (requests, receiver) = mpsc::channel(STREAM_QUEUE);
         let opened = link.exchange().carry(ReceiverStream::new(receiver)).await;
@@ -72,7 +72,13 @@ impl Transport {
     }
 
     /// Sends a lookup. The engine gets exactly one response or failure for it.
-    pub(super) async fn look_up(&mut self, way: &Way, id: u64, view: ViewHash, accounts: Vec<AccountId>) {
+    pub(super) async fn look_up(
+        &mut self,
+        way: &PeerContext,
+        id: u64,
+        view: ViewHash,
+        accounts: Vec<AccountId>,
+    ) {
         match self {
             Self::Stream(stream, lookups) => {
                 let request = Request::Lookup(presence::lookup_request(view, &accounts));

@@ -1,7 +1,7 @@
 //! The stream that carries lanes to one peer: submissions out, responses back.
 
+use super::context::PeerContext;
 use super::stream::Stream;
-use super::way::Way;
 use super::{ToPeer, convert};
 use crate::engine::Input;
 use futures::StreamExt;
@@ -15,7 +15,7 @@ const STREAM_QUEUE: usize = 1_024;
 
 /// Sends submissions until the peer is removed. The stream is opened on demand. If it cannot be opened or breaks, the
 /// queued submissions are reported as lost once, and the lanes reopen.
-pub(super) async fn carry(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
+pub(super) async fn carry(way: PeerContext, mut queue: mpsc::Receiver<ToPeer>) {
     let mut stream: Option<Stream<AppendRequest>> = None;
     while let Some(message) = queue.recv().await {
         let Some(request) = convert::to_request(&message) else {
@@ -36,7 +36,7 @@ pub(super) async fn carry(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
     }
 }
 
-fn broken(way: &Way) {
+fn broken(way: &PeerContext) {
     way.engine.post(Input::StreamBroken(way.to.clone()));
 }
 
@@ -45,7 +45,7 @@ fn drain(queue: &mut mpsc::Receiver<ToPeer>) {
     while queue.try_recv().is_ok() {}
 }
 
-async fn open(way: &Way) -> Option<Stream<AppendRequest>> {
+async fn open(way: &PeerContext) -> Option<Stream<AppendRequest>> {
     let link = way.links.link(&way.to).await.ok()?;
     let (requests, receiver) = mpsc::channel(STREAM_QUEUE);
     let replies = link
@@ -59,7 +59,7 @@ async fn open(way: &Way) -> Option<Stream<AppendRequest>> {
 }
 
 /// Posts responses to the engine until the stream ends, and then notifies the lanes.
-async fn answers(way: Way, mut replies: tonic::Streaming<AppendReply>) {
+async fn answers(way: PeerContext, mut replies: tonic::Streaming<AppendReply>) {
     while let Some(Ok(reply)) = replies.next().await {
         if let Some(message) = lanes::append_reply(reply) {
             way.engine.post(Input::Received(way.to.clone(), message));

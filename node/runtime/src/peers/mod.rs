@@ -5,12 +5,12 @@
 //! (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
 
 mod caller;
+mod context;
 pub mod convert;
-mod couriers;
 mod exchange;
 mod lanes;
+mod send_tasks;
 mod stream;
-mod way;
 
 pub use caller::{caller, malformed};
 pub use exchange::LOOKUPS_MAX;
@@ -62,7 +62,7 @@ pub enum ToPeer {
 
 /// The send queues of one peer.
 #[derive(Debug)]
-struct Courier {
+struct SendQueues {
     lanes: mpsc::Sender<ToPeer>,
     deliveries: mpsc::Sender<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
@@ -76,7 +76,7 @@ pub struct Peers {
     engine: Engine,
     /// Maximum queued bytes of transient frames per peer.
     relayed_bytes_max: usize,
-    couriers: Mutex<HashMap<NodeName, Arc<Courier>>>,
+    send_queues: Mutex<HashMap<NodeName, Arc<SendQueues>>>,
     /// The response queue of the lane stream that each peer opened last.
     answers: Mutex<HashMap<NodeName, mpsc::Sender<ToPeer>>>,
 }
@@ -93,7 +93,7 @@ impl Peers {
             links,
             engine,
             relayed_bytes_max: limits.stream_bytes_per_node_max as usize,
-            couriers: Mutex::default(),
+            send_queues: Mutex::default(),
             answers: Mutex::default(),
         }
     }
@@ -115,12 +115,12 @@ impl Peers {
                     None => return,
                 }
             }
-            ToPeer::Engine(Open(..) | Submit(..), _) => self.courier(to).lanes.try_send(message),
+            ToPeer::Engine(Open(..) | Submit(..), _) => self.queues_for(to).lanes.try_send(message),
             ToPeer::Engine(Deliver(_) | Evict(_) | PeerMessage::Lookup(..), _) | ToPeer::Relay { .. } => {
-                self.courier(to).deliveries.try_send(message)
+                self.queues_for(to).deliveries.try_send(message)
             }
             ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => {
-                self.courier(to).presence.try_send(message)
+                self.queues_for(to).presence.try_send(message)
             }
         };
         if let Err(error) = sent
@@ -132,55 +132,55 @@ impl Peers {
 
     /// Queues a transient frame for sessions on another node. Returns whether there was room.
     pub fn relay(&self, to: &NodeName, sessions: Vec<SessionId>, relayed: Arc<Relayed>) -> bool {
-        let (courier, bytes) = (self.courier(to), relayed.content_bytes());
-        if !courier.relayed.take(bytes) {
+        let (queues, bytes) = (self.queues_for(to), relayed.content_bytes());
+        if !queues.relayed.take(bytes) {
             return false;
         }
-        let sent = courier
+        let sent = queues
             .deliveries
             .try_send(ToPeer::Relay { sessions, relayed })
             .is_ok();
         if !sent {
-            courier.relayed.give_back(bytes);
+            queues.relayed.give_back(bytes);
         }
         sent
     }
 
-    fn courier(&self, to: &NodeName) -> Arc<Courier> {
-        let mut couriers = self.couriers.lock();
-        if let Some(courier) = couriers.get(to) {
-            return courier.clone();
+    fn queues_for(&self, to: &NodeName) -> Arc<SendQueues> {
+        let mut send_queues = self.send_queues.lock();
+        if let Some(queues) = send_queues.get(to) {
+            return queues.clone();
         }
         let (lanes, lanes_queue) = mpsc::channel(QUEUE_MAX);
         let (deliveries, deliveries_queue) = mpsc::channel(QUEUE_MAX);
         let (presence, presence_queue) = mpsc::channel(QUEUE_MAX);
-        let courier = Arc::new(Courier {
+        let queues = Arc::new(SendQueues {
             lanes,
             deliveries,
             presence,
             relayed: Arc::new(Backlog::new(self.relayed_bytes_max)),
         });
-        couriers.insert(to.clone(), courier.clone());
-        let link = way::Way {
+        send_queues.insert(to.clone(), queues.clone());
+        let link = context::PeerContext {
             links: self.links.clone(),
             engine: self.engine.clone(),
             to: to.clone(),
         };
         tokio::spawn(lanes::carry(link.clone(), lanes_queue));
-        let relayed = Arc::clone(&courier.relayed);
-        tokio::spawn(couriers::carry_deliveries(
+        let relayed = Arc::clone(&queues.relayed);
+        tokio::spawn(send_tasks::carry_deliveries(
             link.clone(),
             deliveries_queue,
-            courier.presence.clone(),
+            queues.presence.clone(),
             relayed,
         ));
-        tokio::spawn(couriers::carry_presence(link, presence_queue));
-        courier
+        tokio::spawn(send_tasks::carry_presence(link, presence_queue));
+        queues
     }
 
     /// Removes the peers for which `known` is false, which ends their send tasks.
     pub fn keep_only(&self, known: impl Fn(&NodeName) -> bool) {
-        self.couriers.lock().retain(|name, _| known(name));
+        self.send_queues.lock().retain(|name, _| known(name));
         self.answers.lock().retain(|name, _| known(name));
     }
 

@@ -4,8 +4,8 @@ use super::registry::{Operation, Registry, SWEEP_INTERVAL_MS};
 use super::resets::Resets;
 use super::server::{Target, explain};
 use super::{Inputs, Keys, Request};
-use crate::board::{Board, Effect, Place};
 use crate::engine::{Command, Engine, Reply};
+use crate::health::{Component, Effect, HealthRegistry};
 use crate::random;
 use redis::RedisResult;
 use std::collections::{BTreeMap, VecDeque};
@@ -37,7 +37,7 @@ pub struct Parts {
     pub config: tim_config::Redis,
     pub keys: Arc<Keys>,
     pub engine: Engine,
-    pub board: Arc<Board>,
+    pub health: Arc<HealthRegistry>,
 }
 
 struct Connection {
@@ -220,11 +220,13 @@ impl Task {
 
     fn report_resets(&self) {
         let report = self.recent_resets.report(Instant::now());
-        self.parts.board.observe(Place::Presence, Effect::Told, report);
+        self.parts
+            .health
+            .observe(Component::Presence, Effect::Told, report);
     }
 
     fn fall_back(&mut self, report: Report) {
-        self.parts.board.raise(Place::Presence, Effect::Told, report);
+        self.parts.health.raise(Component::Presence, Effect::Told, report);
         if self.is_connected.swap(false, Ordering::Relaxed) {
             self.count_reset();
             self.post(StoreEvent::Reset(StoreKind::Embedded), None);

@@ -3,14 +3,15 @@
 //! A session runs in its connection's task. Posting never waits.
 
 mod local_accounts;
+mod locations;
 mod mailbox;
 mod routes;
 mod sender;
 mod stream_frame;
 mod table;
-mod whereabouts;
 
 pub use local_accounts::{LocalAccounts, SharedMeter, part_of};
+pub use locations::{SessionLocations, SessionsByNode};
 pub use mailbox::Mailbox;
 pub use routes::{Receiver, Route, Routes};
 pub use sender::Sender;
@@ -18,7 +19,6 @@ pub use stream_frame::StreamFrame;
 pub use table::SessionTable;
 pub use tim_peer::envelope::Envelope;
 pub use tim_peer::relays::Relayed;
-pub use whereabouts::{SessionsByNode, Whereabouts};
 
 use std::sync::Arc;
 use tim_core::conversation::Entry;

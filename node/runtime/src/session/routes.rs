@@ -1,6 +1,6 @@
 //! A short-lived cache of where a session's transient frames go.
 
-use super::Whereabouts;
+use super::SessionLocations;
 use std::sync::Arc;
 use tim_core::id::{AccountId, RoomId, SessionId};
 use tim_core::time::Moment;
@@ -23,7 +23,7 @@ pub struct Route {
     pub until: Moment,
     /// Whether shared room membership authorised the route instead of friendship.
     pub vouched: bool,
-    pub sessions: Arc<Whereabouts>,
+    pub sessions: Arc<SessionLocations>,
     /// Sessions to skip: the sender's own.
     pub without: Vec<SessionId>,
 }

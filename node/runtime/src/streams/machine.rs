@@ -1,6 +1,6 @@
 //! The task that drives the state machine of virtual rooms.
 
-use super::{Figures, Input, Inputs, Streams};
+use super::{Input, Inputs, StreamStats, Streams};
 use crate::metrics::Metrics;
 use crate::session::{Input as SessionInput, SessionTable, StreamFrame};
 use std::collections::HashMap;
@@ -128,7 +128,7 @@ impl Task {
     fn effect(&mut self, effect: Effect) {
         match effect {
             Effect::Send { to, message } => {
-                if !self.streams.couriers.send(&to, message) {
+                if !self.streams.send_queues.send(&to, message) {
                     self.metrics.frames_dropped.add(1, &[]);
                 }
             }
@@ -159,7 +159,7 @@ impl Task {
     }
 
     fn show(&self) {
-        let Figures { rooms, subscriptions } = &*self.streams.figures;
+        let StreamStats { rooms, subscriptions } = &*self.streams.figures;
         rooms.store(self.machine.rooms() as u64, Ordering::Relaxed);
         subscriptions.store(self.machine.subscriptions() as u64, Ordering::Relaxed);
     }

@@ -4,15 +4,15 @@
 //! the task or for another node is limited in bytes, and the excess is dropped and counted. All other inputs are small,
 //! bounded by the number of sessions and rooms, and never dropped.
 
-mod couriers;
 mod machine;
+mod send_queues;
 mod service;
 
 pub use machine::{Parts, config, run};
 pub use service::service;
 
 use crate::backlog::Backlog;
-use couriers::Couriers;
+use send_queues::SendQueues;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tim_cluster::links::Links;
@@ -48,7 +48,7 @@ impl Input {
 
 /// The streams' gauges.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct StreamStats {
     pub rooms: AtomicU64,
     pub subscriptions: AtomicU64,
 }
@@ -58,8 +58,8 @@ pub struct Figures {
 pub struct Streams {
     inputs: mpsc::UnboundedSender<Input>,
     waiting: Arc<Backlog>,
-    couriers: Arc<Couriers>,
-    pub figures: Arc<Figures>,
+    send_queues: Arc<SendQueues>,
+    pub figures: Arc<StreamStats>,
 }
 
 /// The receiving end, until the task is started.
@@ -71,7 +71,7 @@ pub fn channel(links: Links, limits: &tim_config::Limits) -> (Streams, Inputs) {
     let (inputs, receiver) = mpsc::unbounded_channel();
     let bytes_max = limits.stream_bytes_per_node_max as usize;
     let streams = Streams {
-        couriers: Arc::new(Couriers::new(links, inputs.clone(), bytes_max)),
+        send_queues: Arc::new(SendQueues::new(links, inputs.clone(), bytes_max)),
         inputs,
         waiting: Arc::new(Backlog::new(bytes_max)),
         figures: Arc::default(),
@@ -128,6 +128,6 @@ impl Streams {
 
     /// Removes the nodes for which `known` is false, which ends their send tasks.
     pub fn keep_only(&self, known: impl Fn(&NodeName) -> bool) {
-        self.couriers.keep_only(known);
+        self.send_queues.keep_only(known);
     }
 }

@@ -220,7 +220,7 @@ pub async fn follow(runtime: Arc<Runtime>) {
         tokio::time::sleep(Duration::from_millis(wait)).await;
         let written_after_ms = clock::wall_ms() - POLL_WINDOW_MS;
         for name in runtime.databases.migrated() {
-            if runtime.databases.trouble_at(&name).is_some() {
+            if runtime.databases.error_at(&name).is_some() {
                 continue;
             }
             match runtime

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::{LoginCallback, shown_address};
-use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_wire::{Encoding, TimAuth, WireStruct};
 use tokio::sync::Semaphore;
 
@@ -28,7 +28,7 @@ pub(super) struct Callback {
     url: String,
     outgoing: Outgoing,
     places: Semaphore,
-    board: Arc<Board>,
+    health: Arc<HealthRegistry>,
 }
 
 impl std::fmt::Debug for Callback {
@@ -43,12 +43,12 @@ impl std::fmt::Debug for Callback {
 
 impl Callback {
     /// Returns `None` if no callback is configured.
-    pub(super) fn new(config: &LoginCallback, board: Arc<Board>) -> Option<Self> {
+    pub(super) fn new(config: &LoginCallback, health: Arc<HealthRegistry>) -> Option<Self> {
         (!config.url.is_empty()).then(|| Self {
             url: config.url.clone(),
             outgoing: Outgoing::new(Duration::from_millis(config.timeout_millis)),
             places: Semaphore::new(config.requests_max as usize),
-            board,
+            health,
         })
     }
 
@@ -60,13 +60,13 @@ impl Callback {
         })?;
         match self.answer(auth).await {
             Ok(answer) => {
-                self.board.clear(&Place::LoginCallback);
+                self.health.clear(&Component::LoginCallback);
                 Ok(answer == Some(ACCEPTED))
             }
             Err(reason) => {
                 let observed = format!("{} (accounts.callback.url): {reason}", shown_address(&self.url));
                 let report = Report::new(&causes::LOGIN_CALLBACK_FAILS, observed);
-                self.board.raise(Place::LoginCallback, Effect::Told, report);
+                self.health.raise(Component::LoginCallback, Effect::Told, report);
                 Err(Error::Unavailable(
                     &causes::LOGIN_CALLBACK_FAILS,
                     "the login callback is unavailable".to_owned(),

@@ -96,7 +96,7 @@ impl From<HashError> for Error {
 impl Accounts {
     /// `password_tags` is the HMAC key of the password cache, which is the same on every node.
     pub fn new(runtime: &Arc<Runtime>, password_tags: hmac::Key) -> anyhow::Result<Self> {
-        let (config, board) = (&runtime.config, &runtime.board);
+        let (config, health) = (&runtime.config, &runtime.health);
         let passwords = &config.accounts.passwords;
         Ok(Self {
             runtime: Arc::clone(runtime),
@@ -114,9 +114,9 @@ impl Accounts {
             existing: Existing::new(&config.accounts.deletion),
             lookups: lookups::Lookups::default(),
             deletion_signal: DeletionSignal::default(),
-            tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(board)),
-            users: Users::new(config, board),
-            callback: Callback::new(&config.accounts.callback, Arc::clone(board)),
+            tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(health)),
+            users: Users::new(config, health),
+            callback: Callback::new(&config.accounts.callback, Arc::clone(health)),
         })
     }
 

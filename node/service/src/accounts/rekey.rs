@@ -133,7 +133,7 @@ async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
     let mut pending = Vec::new();
     for name in runtime.databases.migrated() {
         let key = [&b"rekey\0"[..], name.as_bytes()].concat();
-        if !runtime.owns(&key) || runtime.databases.trouble_at(&name).is_some() {
+        if !runtime.owns(&key) || runtime.databases.error_at(&name).is_some() {
             continue;
         }
         match runtime.databases.pending_rekeys(&name).await {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tim_telemetry::{names, observe_u64};
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +24,7 @@ impl Attachments {
             vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
         });
         self.errors.add(0, &[]);
-        let (board, name) = (&self.runtime.board, format!("probe-{}", self.runtime.name));
+        let (health, name) = (&self.runtime.health, format!("probe-{}", self.runtime.name));
         let mut backoff = BACKOFF_MIN;
         loop {
             let probed = async { self.open().await?.probe(&name).await }.await;
@@ -33,15 +33,15 @@ impl Attachments {
                 // The text of an S3 error varies, and the health registry would log each change.
                 self.log.warn(&report(&error));
                 let observed = "the attachment store is unusable; the node's log has the reason";
-                board.raise(
-                    Place::Attachments,
+                health.raise(
+                    Component::Attachments,
                     Effect::Told,
                     Report::new(&storage::ATTACHMENT_STORE, observed),
                 );
                 sleep(backoff).await;
                 backoff = (2 * backoff).min(BACKOFF_MAX);
             } else {
-                board.clear(&Place::Attachments);
+                health.clear(&Component::Attachments);
                 backoff = BACKOFF_MIN;
                 sleep(BACKOFF_MIN).await;
                 let _ = timeout(INTERVAL, self.failed.notified()).await;

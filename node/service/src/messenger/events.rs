@@ -14,7 +14,7 @@ use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Room, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::session::{Relayed, Whereabouts};
+use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 
@@ -157,7 +157,7 @@ pub(super) async fn send_event(runtime: &Runtime, accounts: Vec<AccountId>, even
     relay_event(runtime, &sessions, &[], event);
 }
 
-pub(super) fn relay_event(runtime: &Runtime, to: &Whereabouts, without: &[SessionId], event: &TimEvent) {
+pub(super) fn relay_event(runtime: &Runtime, to: &SessionLocations, without: &[SessionId], event: &TimEvent) {
     let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));
     runtime.relay(to, without, &Arc::new(relayed));
 }

@@ -11,7 +11,7 @@ use tim_cluster::membership::MemberState;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::presence::SessionEntry;
 use tim_node_runtime::random::jittered_ms;
-use tim_store::{Event, Happened};
+use tim_store::{Event, EventBody};
 
 /// Mean interval between scans. The first scan waits as long, so that clients can reconnect.
 const POLL_INTERVAL_MS: u64 = 20_000;
@@ -31,7 +31,7 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
         }
         for database in notifier.runtime.databases.migrated() {
             if is_our_turn(&notifier.runtime, &database)
-                && notifier.runtime.databases.trouble_at(&database).is_none()
+                && notifier.runtime.databases.error_at(&database).is_none()
             {
                 Box::pin(scan(&notifier, &database)).await;
             }
@@ -51,12 +51,12 @@ async fn scan(notifier: &PresenceNotifier, name: &DatabaseName) {
     };
     let mut last: Option<Event> = None;
     loop {
-        let Ok(page) = database.held_for_online(last.as_ref(), PAGE).await else {
+        let Ok(page) = database.reported_online(last.as_ref(), PAGE).await else {
             // The next scan starts from the beginning.
             return;
         };
         let accounts = page.iter().filter_map(|event| match &event.happened {
-            Some(Happened::Presence { account, .. }) => Some(account.clone()),
+            Some(EventBody::Presence { account, .. }) => Some(account.clone()),
             _ => None,
         });
         let mut absent = notifier.runtime.absent_among(accounts.collect()).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tim_core::conversation::Standing;
 use tim_core::id::AccountId;
 use tim_core::presence::SessionEntry;
-use tim_node_runtime::session::{Relayed, Whereabouts};
+use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 
@@ -62,7 +62,7 @@ async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
     recipients.insert(account);
     let found = Box::pin(service.runtime.look_up_all(recipients.into_iter().collect())).await;
     let sessions = found.into_iter().flat_map(|(_, sessions)| sessions);
-    let sessions: Whereabouts = sessions.filter(SessionEntry::is_local).collect();
+    let sessions: SessionLocations = sessions.filter(SessionEntry::is_local).collect();
     let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));
     service.runtime.relay(&sessions, &[], &Arc::new(relayed));
     Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::AccountId;
-use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_push::Outcome;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ const QUIET: Duration = Duration::from_secs(15 * 60);
 /// The health of one provider's services. The configuration bounds their number.
 #[derive(Debug)]
 pub(super) struct Health {
-    board: Arc<Board>,
+    registry: Arc<HealthRegistry>,
     services: Mutex<BTreeMap<String, Failures>>,
 }
 
@@ -31,9 +31,9 @@ struct Failures {
 }
 
 impl Health {
-    pub(super) fn new(board: Arc<Board>) -> Self {
+    pub(super) fn new(registry: Arc<HealthRegistry>) -> Self {
         let services = Mutex::default();
-        Self { board, services }
+        Self { registry, services }
     }
 
     pub(super) fn record(&self, service: &str, account: &AccountId, outcome: &Outcome, now: Instant) {
@@ -41,7 +41,7 @@ impl Health {
         let (code, cause) = match outcome {
             Outcome::Sent => {
                 if services.remove(service).is_some() {
-                    self.board.clear(&Place::Push(service.to_owned()));
+                    self.registry.clear(&Component::Push(service.to_owned()));
                 }
                 return;
             }
@@ -63,15 +63,15 @@ impl Health {
         if is_denied || (!failures.is_reported && failures.accounts.len() == ACCOUNTS_MIN) {
             failures.is_reported = true;
             let report = Report::new(code, format!("push service {service}: {cause}"));
-            self.board
-                .raise(Place::Push(service.to_owned()), Effect::Told, report);
+            self.registry
+                .raise(Component::Push(service.to_owned()), Effect::Told, report);
         }
     }
 
     pub(super) fn expire(&self, now: Instant) {
         let mut services = self.services.lock();
         for (service, _) in services.extract_if(.., |_, failures| now - failures.latest >= QUIET) {
-            self.board.clear(&Place::Push(service));
+            self.registry.clear(&Component::Push(service));
         }
     }
 
@@ -91,8 +91,8 @@ mod tests {
 
     #[test]
     fn service_is_failing_after_denial_or_several_accounts_until_success_or_expiry() {
-        let board = Arc::new(Board::default());
-        let (health, now) = (Health::new(Arc::clone(&board)), Instant::now());
+        let registry = Arc::new(HealthRegistry::default());
+        let (health, now) = (Health::new(Arc::clone(&registry)), Instant::now());
         let cause = || "returned 403".to_owned();
         let (rejected, denied) = (
             Outcome::Rejected { cause: cause() },
@@ -114,14 +114,14 @@ mod tests {
         {
             health.record(service, &AccountId::new(account).unwrap(), outcome, now);
             assert_eq!(
-                (health.failing(), board.reports().len() as u64),
+                (health.failing(), registry.reports().len() as u64),
                 (failing, failing),
                 "step {step}"
             );
         }
         health.expire(now + QUIET / 2);
-        assert!(health.failing() == 1 && board.is_ready());
+        assert!(health.failing() == 1 && registry.is_ready());
         health.expire(now + QUIET);
-        assert!(health.failing() == 0 && board.reports().is_empty());
+        assert!(health.failing() == 0 && registry.reports().is_empty());
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::protocol::HOOK_UNAVAILABLE;
 use tim_config::shown_address;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, clock};
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -128,7 +128,9 @@ impl Endpoint {
                 Some(Report::new(&HOOK_UNAVAILABLE, observed))
             }
         };
-        self.runtime.board.observe(Place::SendHook, Effect::Told, trouble);
+        self.runtime
+            .health
+            .observe(Component::SendHook, Effect::Told, trouble);
     }
 
     async fn post(&self, body: &Bytes, key: &[u8]) -> Result<Bytes, String> {

@@ -11,7 +11,7 @@ use tim_catalogue::protocol::STREAM_INTERRUPTED;
 use tim_core::id::AccountId;
 use tim_core::streamed::{Config, Effect, Ending, Rejection, Stream};
 use tim_core::time::Moment;
-use tim_node_runtime::session::{Relayed, Whereabouts};
+use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_node_runtime::{Runtime, clock};
 use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 type Machine = Stream<Recipient>;
 type Effects = Vec<Effect<Recipient>>;
 /// The sessions of the other accounts, and those of the writer's account. They know a direct conversation by different names.
-type Route = [Whereabouts; 2];
+type Route = [SessionLocations; 2];
 
 struct State {
     stream: Machine,
@@ -134,7 +134,7 @@ impl Shared {
 
     fn relay(&self, route: &Route, kind: &'static str, piece: Option<(usize, &str)>) {
         let halves = route.iter().zip(&self.templates);
-        for (sessions, template) in halves.filter(|(sessions, _)| **sessions != Whereabouts::default()) {
+        for (sessions, template) in halves.filter(|(sessions, _)| **sessions != SessionLocations::default()) {
             let event = TimEvent {
                 kind: kind.to_owned(),
                 offset: piece.and_then(|(offset, _)| i64::try_from(offset).ok()),

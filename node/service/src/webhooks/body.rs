@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::session::Envelope;
-use tim_store::{Event, Happened, MessageChange, RoomNews};
+use tim_store::{Event, EventBody, MessageChange, RoomEvent};
 use tim_wire::{Encoding, WireStruct};
 
 /// Encodes a batch of events.
@@ -34,16 +34,16 @@ fn envelope(cluster: &str, events: &[Value]) -> Vec<u8> {
 fn event(detailed: &Detailed) -> Option<Value> {
     let event = &detailed.event;
     let mut json = match event.happened.as_ref()? {
-        Happened::Presence { account, online } => json!({
+        EventBody::Presence { account, online } => json!({
             "type": if *online { "account.online" } else { "account.offline" },
             "account": account.as_str(),
         }),
-        Happened::Message { to, entry, .. } => message(detailed, entry, ("to", to.as_str()), to),
+        EventBody::Message { to, entry, .. } => message(detailed, entry, ("to", to.as_str()), to),
         // A room message has many recipients, so it is shown as its sender sees it.
-        Happened::RoomMessage { room, entry } => {
+        EventBody::RoomMessage { room, entry } => {
             message(detailed, entry, ("room", room.as_str()), &entry.sender)
         }
-        Happened::MessageChanged {
+        EventBody::MessageChanged {
             change,
             target,
             room,
@@ -53,13 +53,13 @@ fn event(detailed: &Detailed) -> Option<Value> {
             Some(room) => message_change(*change, *target, entry, ("room", room.as_str()), &entry.sender),
             None => message_change(*change, *target, entry, ("to", peer.as_str()), peer),
         },
-        Happened::RoomChanged { room, change, by } => {
+        EventBody::RoomChanged { room, change, by } => {
             let (change, account) = match change {
-                RoomNews::Created => ("created", by),
-                RoomNews::Modified => ("modified", by),
-                RoomNews::Cancelled => ("cancelled", by),
-                RoomNews::Joined(account) => ("joined", account),
-                RoomNews::Left(account) => ("left", account),
+                RoomEvent::Created => ("created", by),
+                RoomEvent::Modified => ("modified", by),
+                RoomEvent::Cancelled => ("cancelled", by),
+                RoomEvent::Joined(account) => ("joined", account),
+                RoomEvent::Left(account) => ("left", account),
             };
             let mut json = json!({
                 "type": "room.changed",
@@ -154,14 +154,14 @@ fn content(entry: &Entry, to: &AccountId) -> Option<Value> {
 /// Encodes a login or logout in the format of upstream tim 2.0. Returns `None` for other events.
 pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
     match event.happened.as_ref()? {
-        Happened::Presence { account, online } => {
+        EventBody::Presence { account, online } => {
             let state = json!({"node": account.as_str(), "active": online});
             Some(state.to_string().into_bytes())
         }
-        Happened::Message { .. }
-        | Happened::RoomMessage { .. }
-        | Happened::RoomChanged { .. }
-        | Happened::MessageChanged { .. } => None,
+        EventBody::Message { .. }
+        | EventBody::RoomMessage { .. }
+        | EventBody::RoomChanged { .. }
+        | EventBody::MessageChanged { .. } => None,
     }
 }
 

@@ -7,7 +7,7 @@ use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::{ConversationId, Mid, Seq};
 use tim_core::placement;
 use tim_node_runtime::databases::Databases;
-use tim_store::{Event, Happened, MessageChange};
+use tim_store::{Event, EventBody, MessageChange};
 
 /// Bytes per read of edits and reactions.
 const ANNOTATION_BYTES_MAX: usize = 1 << 20;
@@ -25,11 +25,11 @@ struct Source<'a> {
 impl<'a> Source<'a> {
     fn of((index, event): (usize, &'a Event)) -> Option<Self> {
         let (conversation, entry, change) = match event.happened.as_ref()? {
-            Happened::Message {
+            EventBody::Message {
                 conversation, entry, ..
             } => (*conversation, entry, None),
-            Happened::RoomMessage { room, entry } => (placement::room_conversation(room), entry, None),
-            Happened::MessageChanged {
+            EventBody::RoomMessage { room, entry } => (placement::room_conversation(room), entry, None),
+            EventBody::MessageChanged {
                 change: change @ (MessageChange::Edited | MessageChange::Reacted),
                 target,
                 room,

@@ -13,7 +13,7 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId};
 use tim_core::placement;
 use tim_federation::Address;
 use tim_node_runtime::Runtime;
-use tim_store::{Event, Happened, MemberStateId};
+use tim_store::{Event, EventBody, MemberStateId};
 
 /// The most recipients that one event names.
 pub(super) const RECIPIENTS_MAX: usize = 1_000;
@@ -60,7 +60,7 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
     let (mut direct, mut rooms, mut senders) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for happened in events.iter().filter_map(|event| event.happened.as_ref()) {
         let entry = match happened {
-            Happened::Message {
+            EventBody::Message {
                 conversation,
                 to,
                 entry,
@@ -68,7 +68,7 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
                 direct.insert((*conversation, to.clone()));
                 entry
             }
-            Happened::RoomMessage { room, entry } => {
+            EventBody::RoomMessage { room, entry } => {
                 rooms.insert(room.clone());
                 entry
             }
@@ -95,12 +95,12 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
     let mut detailed = Vec::with_capacity(events.len());
     for event in events {
         let offline = match (&event.happened, &direct) {
-            (Some(Happened::Message { conversation, to, .. }), Some(direct)) => Some(Arc::new(Offline {
+            (Some(EventBody::Message { conversation, to, .. }), Some(direct)) => Some(Arc::new(Offline {
                 accounts: Vec::from_iter(direct.get(&(*conversation, to.clone())).cloned()),
                 is_truncated: false,
             })),
-            (Some(Happened::Message { .. }), None) => Some(Arc::new(truncated())),
-            (Some(Happened::RoomMessage { room, .. }), _) => by_room.get(room).cloned(),
+            (Some(EventBody::Message { .. }), None) => Some(Arc::new(truncated())),
+            (Some(EventBody::RoomMessage { room, .. }), _) => by_room.get(room).cloned(),
             _ => None,
         };
         detailed.push(Detailed {

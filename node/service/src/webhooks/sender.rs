@@ -12,9 +12,9 @@ use std::time::Duration;
 use tim_catalogue::node as causes;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::webhook::Kind;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, clock};
-use tim_store::{Event, Happened, Recipient};
+use tim_store::{Event, EventBody, Recipient};
 use tokio::time::Instant;
 
 /// Concurrent requests to the login state endpoint, which takes one event per request.
@@ -84,8 +84,8 @@ impl Consumer for Endpoint {
     fn report(&self, database: &DatabaseName, waiting: Waiting) {
         let problem = self.webhooks.note(database, self.to, waiting);
         self.runtime
-            .board
-            .observe(Place::Webhook(name(self.to)), Effect::Told, problem);
+            .health
+            .observe(Component::Webhook(name(self.to)), Effect::Told, problem);
     }
 
     fn dropped(&self, database: &DatabaseName, dropped: u64) {
@@ -185,7 +185,7 @@ impl Endpoint {
     /// a user's state on an offline event, and creates that state before the user's next login, so a late event would
     /// discard the new state.
     async fn is_outdated(&self, event: &Event, kind: Kind) -> bool {
-        let Some(Happened::Presence { account, online }) = &event.happened else {
+        let Some(EventBody::Presence { account, online }) = &event.happened else {
             return false;
         };
         match online {

@@ -7,7 +7,7 @@ use tim_core::conversation::Room;
 use tim_core::id::AccountId;
 use tim_core::placement;
 
-use super::{Happened, Recipient, RoomNews};
+use super::{EventBody, Recipient, RoomEvent};
 use crate::error::StoreError;
 use crate::statement::Row;
 use crate::store::Database;
@@ -24,13 +24,13 @@ pub(crate) struct Departure<'a> {
 }
 
 impl Departure<'_> {
-    fn news(&self) -> Vec<RoomNews> {
+    fn news(&self) -> Vec<RoomEvent> {
         if self.after.cancelled && !self.before.cancelled {
-            return vec![RoomNews::Cancelled];
+            return vec![RoomEvent::Cancelled];
         }
         let is_handed_over = !self.after.cancelled && self.after.founder != self.before.founder;
-        let modified = is_handed_over.then_some(RoomNews::Modified);
-        let left = self.was_member.then(|| RoomNews::Left(self.account.clone()));
+        let modified = is_handed_over.then_some(RoomEvent::Modified);
+        let left = self.was_member.then(|| RoomEvent::Left(self.account.clone()));
         modified.into_iter().chain(left).collect()
     }
 }
@@ -49,7 +49,7 @@ impl Database {
             let id = self
                 .keys()
                 .departure_event(&conversation, departure.version, place);
-            let happened = Happened::RoomChanged {
+            let happened = EventBody::RoomChanged {
                 room: room.clone(),
                 change,
                 by: departure.account.clone(),

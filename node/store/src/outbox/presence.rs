@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
-use super::{Event, Happened, Recipient};
+use super::{Event, EventBody, Recipient};
 use crate::admit::Admitted;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -65,7 +65,7 @@ impl Database {
     }
 
     /// Returns the markers of the accounts that were last reported as online, oldest first, starting after `after`.
-    pub async fn held_for_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
+    pub async fn reported_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction
                 .events_of(ONLINE_MARKER, after.map(Event::position), limit)
@@ -83,8 +83,8 @@ impl Database {
         at_ns: i64,
     ) -> Result<PresenceRows, StoreError> {
         let slot = placement::slot(account.as_bytes());
-        let key = self.keys().held_for_online(account);
-        let happened = |online| Happened::Presence {
+        let key = self.keys().reported_online(account);
+        let happened = |online| EventBody::Presence {
             account: account.clone(),
             online,
         };

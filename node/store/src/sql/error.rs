@@ -26,7 +26,7 @@ pub enum Retry {
     /// After a short backoff.
     Soon,
     /// After the caller has adopted a newer map or term.
-    AfterNews,
+    AfterRefresh,
     /// After an administrator has fixed the cause.
     AfterRemedy,
 }
@@ -297,7 +297,7 @@ impl StoreError {
             Self::UnknownDatabase { .. }
             | Self::FenceRefused { .. }
             | Self::StaleTerm { .. }
-            | Self::StepRefused { .. } => Retry::AfterNews,
+            | Self::StepRefused { .. } => Retry::AfterRefresh,
             Self::BadDsn { .. }
             | Self::UnsupportedServer { .. }
             | Self::ForeignCluster { .. }

@@ -248,7 +248,7 @@ impl StorageKeys {
     }
 
     /// The key of the outbox marker of an account that was last reported as online.
-    pub(crate) fn held_for_online(&self, account: &AccountId) -> RowKey {
+    pub(crate) fn reported_online(&self, account: &AccountId) -> RowKey {
         self.keyed(b"held for online", &[account.as_bytes()])
     }
 

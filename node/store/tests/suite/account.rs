@@ -233,7 +233,7 @@ async fn expired_tokens_are_swept(engine: Engine) {
 fn at(now_ms: i64, after: Option<BlockCursor>) -> BlockQuery {
     BlockQuery {
         now_ms,
-        said_after_ms: 0,
+        set_after_ms: 0,
         after,
     }
 }
@@ -270,7 +270,7 @@ async fn account_is_blocked_until_the_block_expires(engine: Engine) {
     let listed = database.list_blocks(at(1_400, None)).await.unwrap();
     assert_eq!(listed, (vec![block(7_000)], None));
     let later = BlockQuery {
-        said_after_ms: 1_300,
+        set_after_ms: 1_300,
         ..at(1_400, None)
     };
     assert_eq!(database.list_blocks(later).await.unwrap().0, []);

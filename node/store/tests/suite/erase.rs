@@ -7,8 +7,8 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
 use tim_store::{
     Account, AccountRow, Block, Created, CursorAdvance, Database, DeletedId, Deletion, Detached,
-    EntriesAfter, Happened, HistoryQuery, ListEntry, Listed, ListedConversation, Listing, Recipient, Removal,
-    RoomNews,
+    EntriesAfter, EventBody, HistoryQuery, ListEntry, Listed, ListedConversation, Listing, Recipient,
+    Removal, RoomEvent,
 };
 
 use crate::outbox::announcing;
@@ -374,13 +374,13 @@ async fn messages_to_a_deleted_account_are_erased_with_their_sender(engine: Engi
 }
 
 /// Returns the webhook events about departures, oldest first.
-async fn departures(database: &Database) -> Vec<(RoomNews, AccountId)> {
+async fn departures(database: &Database) -> Vec<(RoomEvent, AccountId)> {
     let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
     let told = events.into_iter().filter_map(|event| match event.happened {
-        Some(Happened::RoomChanged { change, by, .. }) => Some((change, by)),
+        Some(EventBody::RoomChanged { change, by, .. }) => Some((change, by)),
         _ => None,
     });
-    told.filter(|(change, _)| !matches!(change, RoomNews::Created | RoomNews::Joined(_)))
+    told.filter(|(change, _)| !matches!(change, RoomEvent::Created | RoomEvent::Joined(_)))
         .collect()
 }
 
@@ -424,11 +424,11 @@ async fn room_passes_to_its_longest_standing_member(engine: Engine) {
     }
     assert!(of(&room).await.cancelled, "no member is left");
     let told = [
-        (RoomNews::Modified, alice.clone()),
-        (RoomNews::Left(alice.clone()), alice),
-        (RoomNews::Modified, carol.clone()),
-        (RoomNews::Left(carol.clone()), carol),
-        (RoomNews::Cancelled, account("bob")),
+        (RoomEvent::Modified, alice.clone()),
+        (RoomEvent::Left(alice.clone()), alice),
+        (RoomEvent::Modified, carol.clone()),
+        (RoomEvent::Left(carol.clone()), carol),
+        (RoomEvent::Cancelled, account("bob")),
     ];
     assert_eq!(departures(&database).await, told, "each once");
 }

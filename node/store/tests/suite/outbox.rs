@@ -3,7 +3,9 @@
 use tim_core::conversation::{ConversationOutcome, Operation, RoomOperation};
 use tim_core::placement;
 use tim_core::repartition::{Done, Step};
-use tim_store::{Announce, Database, Event, Happened, Recipient, RoomNews, StorageKeys, Store, StoreConfig};
+use tim_store::{
+    Announce, Database, Event, EventBody, Recipient, RoomEvent, StorageKeys, Store, StoreConfig,
+};
 
 use crate::repartition::{HALF, Split};
 use crate::room::Room;
@@ -36,7 +38,7 @@ fn texts(events: &[Event]) -> Vec<&[u8]> {
     events
         .iter()
         .map(|event| match &event.happened {
-            Some(Happened::Message { entry, .. }) => &entry.body[..],
+            Some(EventBody::Message { entry, .. }) => &entry.body[..],
             other => panic!("{other:?}"),
         })
         .collect()
@@ -57,7 +59,7 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     let mut found = texts(&events);
     found.sort_unstable();
     assert_eq!(found, [&b"one"[..], b"two"]);
-    let Some(Happened::Message {
+    let Some(EventBody::Message {
         conversation,
         to,
         entry,
@@ -127,11 +129,11 @@ async fn room_messages_and_changes_add_events(engine: Engine) {
     let (mut changes, mut said) = (Vec::new(), 0);
     for event in &events {
         match event.happened.as_ref().unwrap() {
-            Happened::RoomChanged { room: of, change, by } => {
+            EventBody::RoomChanged { room: of, change, by } => {
                 assert_eq!((of, by), (&room.id, &account("f")));
                 changes.push(change.clone());
             }
-            Happened::RoomMessage { room: of, entry } => {
+            EventBody::RoomMessage { room: of, entry } => {
                 assert_eq!((of, &entry.sender), (&room.id, &account("p")));
                 assert_eq!(&entry.body[..], b"something said in the room");
                 said += 1;
@@ -142,10 +144,10 @@ async fn room_messages_and_changes_add_events(engine: Engine) {
     assert_eq!(said, 1);
     // A join request adds no event. All events have the same timestamp, so their order is arbitrary.
     let expected = [
-        RoomNews::Created,
-        RoomNews::Joined(account("p")),
-        RoomNews::Left(account("p")),
-        RoomNews::Cancelled,
+        RoomEvent::Created,
+        RoomEvent::Joined(account("p")),
+        RoomEvent::Left(account("p")),
+        RoomEvent::Cancelled,
     ];
     assert_eq!(changes.len(), expected.len());
     assert!(expected.iter().all(|news| changes.contains(news)), "{changes:?}");
@@ -165,7 +167,7 @@ async fn presence_events_are_queued_per_recipient(engine: Engine) {
         let [event] = &events[..] else {
             panic!("{events:?}");
         };
-        let happened = Happened::Presence {
+        let happened = EventBody::Presence {
             account: alice.clone(),
             online: true,
         };
@@ -194,20 +196,20 @@ async fn presence_change_is_reported_once_and_online_accounts_are_listed(engine:
         put(&database, &["bob", "carol"], true, NOW_NS + 1).await,
         [false, true]
     );
-    let first = database.held_for_online(None, 2).await.unwrap();
-    let rest = database.held_for_online(first.last(), 2).await.unwrap();
+    let first = database.reported_online(None, 2).await.unwrap();
+    let rest = database.reported_online(first.last(), 2).await.unwrap();
     assert_eq!((first.len(), rest.len(), rest[0].at_ns), (2, 1, NOW_NS + 1));
     assert_eq!(
         put(&database, &["bob", "carol"], false, NOW_NS + 2).await,
         [true, true]
     );
     assert_eq!(put(&database, &["bob"], false, NOW_NS + 3).await, [false]);
-    assert_eq!(database.held_for_online(None, 10).await.unwrap().len(), 1);
+    assert_eq!(database.reported_online(None, 10).await.unwrap().len(), 1);
     // The change is reported whether or not the old marker has been swept.
     assert_eq!(put(&database, &["carol"], true, NOW_NS + 4).await, [true]);
     database.sweep_expired(0).await.unwrap();
     assert_eq!(put(&database, &["bob"], true, NOW_NS + 4).await, [true]);
-    assert_eq!(database.held_for_online(None, 10).await.unwrap().len(), 3);
+    assert_eq!(database.reported_online(None, 10).await.unwrap().len(), 3);
     let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
     assert_eq!(events.len(), 7);
 }

@@ -163,7 +163,7 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
                 classes.map(|class| position.cursor(&pair.other, class).0),
                 [1, 2, 0]
             );
-            let new = classes.map(|class| position.newcomers_cursor(&pair.other, class).0);
+            let new = classes.map(|class| position.initial_cursor(&pair.other, class).0);
             assert_eq!(new, [1, 2, 2]);
         } else {
             assert_eq!((position.head, position.cursors.len()), (Seq(0), 0));

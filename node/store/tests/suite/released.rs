@@ -14,7 +14,7 @@ use tim_core::placement;
 use tim_store::attachment::Attachment;
 use tim_store::keys::StorageKey;
 use tim_store::{
-    BlockQuery, Database, EntriesAfter, FenceState, Happened, MemberStateId, PositionQuery, Recipient,
+    BlockQuery, Database, EntriesAfter, EventBody, FenceState, MemberStateId, PositionQuery, Recipient,
     StandingQuery,
 };
 use tim_test_support::fixture;
@@ -436,13 +436,13 @@ impl Released {
             push_notices.extend(database.push_notices(i64::MAX, 0, 500).await.unwrap());
             let query = BlockQuery {
                 now_ms: 0,
-                said_after_ms: 0,
+                set_after_ms: 0,
                 after: None,
             };
             blocks.extend(database.list_blocks(query).await.unwrap().0);
             deletions.extend(database.deletions().await.unwrap());
             events.extend(database.waiting_events(Recipient::Webhook, 500).await.unwrap());
-            events.extend(database.held_for_online(None, 500).await.unwrap());
+            events.extend(database.reported_online(None, 500).await.unwrap());
         }
         let blocked: Vec<_> = blocks
             .iter()
@@ -454,7 +454,7 @@ impl Released {
             .map(|deletion| self.name_of(&deletion.account))
             .collect();
         assert_eq!(deleted, ["erin"]);
-        let happened: Vec<&Happened> = events
+        let happened: Vec<&EventBody> = events
             .iter()
             .map(|event| event.happened.as_ref().unwrap())
             .collect();
@@ -468,7 +468,7 @@ impl Released {
         // From level 3 on, an event refers to its message instead of holding a copy.
         let last = self.entries("alice bob").await.pop().unwrap();
         let queued = happened.iter().find_map(|it| match it {
-            Happened::Message { entry, .. } if entry.key == last.key => Some(entry),
+            EventBody::Message { entry, .. } if entry.key == last.key => Some(entry),
             _ => None,
         });
         assert_eq!(contains(&queued.unwrap().body, "undelivered"), self.level < 3);

@@ -14,7 +14,7 @@ use tim_core::conversation::{
 use tim_core::id::{DeviceClass, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_store::replication::{CursorId, OwedKind, Subject, Topology};
-use tim_store::{Happened, HistoryQuery, Recipient, StandingQuery};
+use tim_store::{EventBody, HistoryQuery, Recipient, StandingQuery};
 
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, account, next_key, on_every_engine, state_of, submission};
@@ -194,7 +194,7 @@ async fn histories_converge_behind_older_entries(engine: Engine) {
         .await
         .unwrap();
     let mids = webhooks.iter().map(|event| match &event.happened {
-        Some(Happened::Message { entry, .. }) => entry.mid(),
+        Some(EventBody::Message { entry, .. }) => entry.mid(),
         other => panic!("{other:?}"),
     });
     assert_eq!(

@@ -3,7 +3,7 @@
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
-use tim_store::{CursorAdvance, Database, EntriesAfter, Keep, Retention, Walked};
+use tim_store::{CursorAdvance, Database, EntriesAfter, Keep, Retention, TrimmedPage};
 
 use crate::repartition::{HALF, Split};
 use crate::room::Room;
@@ -247,7 +247,7 @@ async fn scan_visits_every_conversation_once(engine: Engine) {
     assert!(
         matches!(
             first,
-            Walked {
+            TrimmedPage {
                 removed: 0,
                 next: Some(_),
                 ..

@@ -6,9 +6,9 @@
 mod departures;
 mod devices;
 mod end;
+mod fault_periods;
 mod handing;
 mod rights;
-mod trouble;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -16,10 +16,10 @@ use tim_core::conversation::{EntryKind, Operation};
 use tim_core::id::{ConversationId, DeviceClass, Seq, SessionId};
 use tim_core::presence::DeviceLimits;
 
-use crate::checker::departures::Told;
+use crate::checker::departures::OfflineReports;
+use crate::checker::fault_periods::FaultPeriods;
 use crate::checker::rights::Relations;
-use crate::checker::trouble::Trouble;
-use crate::event::{Member, Said};
+use crate::event::{ClientSubmission, Member};
 use crate::options::SECOND;
 
 /// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind a gap.
@@ -54,7 +54,7 @@ pub(crate) struct StoredEntry {
 }
 
 /// An entry that reached a client.
-pub(crate) struct Handed {
+pub(crate) struct Delivery {
     pub(crate) session: SessionId,
     pub(crate) member: Member,
     pub(crate) conversation: ConversationId,
@@ -78,7 +78,7 @@ pub(crate) struct Probe {
 }
 
 #[derive(Debug)]
-struct Truth {
+struct CommittedEntry {
     tag: u64,
     sender: usize,
     /// The account and device class that sent it.
@@ -99,7 +99,7 @@ struct Conversation {
     members: Option<BTreeSet<usize>>,
     /// The relations between the two accounts, if it is a direct conversation.
     relations: Relations,
-    entries: Vec<Truth>,
+    entries: Vec<CommittedEntry>,
     /// The history of each member's cursor, as pairs of time and position.
     cursors: BTreeMap<Member, Vec<(u64, u64)>>,
     /// The entries that each member's clients have confirmed.
@@ -159,8 +159,8 @@ pub struct Checker {
     members: BTreeSet<Member>,
     /// When each device class completed its first login. It must receive every later entry.
     listed: BTreeMap<Member, u64>,
-    trouble: Trouble,
-    told: Told,
+    trouble: FaultPeriods,
+    told: OfflineReports,
     violations: Vec<Violation>,
     stored: u64,
     delivered: u64,
@@ -198,7 +198,7 @@ impl Checker {
         self.trouble.add(from, until);
     }
 
-    pub(crate) fn said(&mut self, member: Member, conversation: ConversationId, said: &Said) {
+    pub(crate) fn said(&mut self, member: Member, conversation: ConversationId, said: &ClientSubmission) {
         let tag_history = Tag {
             conversation,
             member,
@@ -309,7 +309,7 @@ impl Checker {
             .entries
             .last()
             .map_or(i64::MIN, |entry| entry.timestamp_ns);
-        conversation.entries.push(Truth {
+        conversation.entries.push(CommittedEntry {
             tag: stored.tag,
             sender: stored.sender,
             said_by: said.map(|tag| tag.member),

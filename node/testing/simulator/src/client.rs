@@ -14,7 +14,7 @@ use tim_core::id::{ConversationId, DeviceClass, Seq, SessionId};
 use tim_core::placement;
 
 use crate::checker::Send;
-use crate::event::{ClientAction, ClientFrame, ClientIndex, Event, Member, NodeIndex, Said};
+use crate::event::{ClientAction, ClientFrame, ClientIndex, ClientSubmission, Event, Member, NodeIndex};
 use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::{MIRROR, World};
@@ -43,7 +43,7 @@ struct Seen {
 
 /// How a client confirms deliveries during one session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manners {
+pub(crate) enum ConfirmBehaviour {
     /// Confirms promptly.
     Good,
     /// Confirms only some deliveries.
@@ -72,11 +72,11 @@ pub(crate) struct Client {
     node_boot: u64,
     /// Arrival time of the last frame sent, which keeps the socket's frames in order.
     last_sent: u64,
-    pub(crate) manners: Manners,
+    pub(crate) manners: ConfirmBehaviour,
     asks_offline: bool,
     uses_ids: bool,
     /// Submissions without a response, in order.
-    unanswered: BTreeMap<u64, Said>,
+    unanswered: BTreeMap<u64, ClientSubmission>,
     seen: VecDeque<Seen>,
     /// Changes with every session, so that actions scheduled for an older one are ignored.
     nonce: u64,
@@ -109,7 +109,7 @@ impl Client {
             node: 0,
             node_boot: 0,
             last_sent: 0,
-            manners: Manners::Good,
+            manners: ConfirmBehaviour::Good,
             asks_offline: true,
             uses_ids: random.random_bool(0.7),
             unanswered: BTreeMap::new(),
@@ -130,7 +130,7 @@ impl Client {
 
     /// Returns whether this session confirms every delivery promptly.
     pub(crate) fn confirms(&self) -> bool {
-        self.manners == Manners::Good
+        self.manners == ConfirmBehaviour::Good
     }
 }
 
@@ -193,11 +193,11 @@ impl World {
         let node = reachable[self.random.random_range(0..reachable.len())];
         let session = SessionId(self.random.random());
         let manners = match self.random.random_range(0..100) {
-            _ if self.calm => Manners::Good,
-            0..77 => Manners::Good,
-            77..80 => Manners::Slow,
-            80..93 => Manners::Careless,
-            _ => Manners::Mute,
+            _ if self.calm => ConfirmBehaviour::Good,
+            0..77 => ConfirmBehaviour::Good,
+            77..80 => ConfirmBehaviour::Slow,
+            80..93 => ConfirmBehaviour::Careless,
+            _ => ConfirmBehaviour::Mute,
         };
         let asks_offline = self.calm || self.random.random_bool(0.6);
         let boot = self.nodes[node].boot;
@@ -366,7 +366,7 @@ impl World {
     }
 
     /// Returns the conversation that a submission goes to.
-    pub(crate) fn conversation_said(&self, account: usize, said: &Said) -> ConversationId {
+    pub(crate) fn conversation_said(&self, account: usize, said: &ClientSubmission) -> ConversationId {
         match said.room {
             Some(room) => self.rooms[room],
             None if said.operation == Operation::System => {
@@ -392,7 +392,7 @@ impl World {
         let tag = self.last_tag;
         let one = &self.clients[client];
         let client_id = one.uses_ids.then_some(tag as i64);
-        let said = Said {
+        let said = ClientSubmission {
             tag,
             peer,
             room,
@@ -405,7 +405,7 @@ impl World {
         self.say(client, said);
     }
 
-    fn say(&mut self, client: ClientIndex, said: Said) {
+    fn say(&mut self, client: ClientIndex, said: ClientSubmission) {
         if self.clients[client].line == Line::Online {
             let session = self.clients[client].session;
             // Changes to relations and rooms have no echo, so they are not resent.

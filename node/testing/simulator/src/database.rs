@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tim_core::conversation::{
     ConversationBatch, ConversationState, Entry, KnownEntry, MemberCursor, Relations, RoomMember,
-    SettledNotices, Windows, concerned, newcomers_cursor,
+    SettledNotices, Windows, concerned, initial_cursor,
 };
 use tim_core::id::{
     AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, MessageKey, Seq, Slot,
@@ -18,7 +18,7 @@ use tim_core::map::HomePlacement;
 
 use crate::database::fence::{Fence, Key};
 use crate::database::transaction::Transaction;
-use crate::event::{Asker, DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex, Statement};
+use crate::event::{DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex, Requester, Statement};
 use crate::world::World;
 use tim_core::home::RequestId;
 
@@ -148,7 +148,7 @@ impl Row {
             return (floor, false);
         }
         let cursors = self.cursors(accounts);
-        let cursor = newcomers_cursor(&cursors, account, DeviceClass(member.class)).max(floor);
+        let cursor = initial_cursor(&cursors, account, DeviceClass(member.class)).max(floor);
         self.members.insert(member, cursor);
         (cursor, true)
     }
@@ -156,7 +156,7 @@ impl Row {
 
 /// A transaction that waits for locks.
 pub(crate) struct Waiting {
-    asker: Asker,
+    asker: Requester,
     request: RequestId,
     batches: Vec<ConversationBatch>,
 }
@@ -239,7 +239,7 @@ impl World {
     }
 
     pub(crate) fn ask_database(&mut self, node: NodeIndex, database: DatabaseIndex, statement: Statement) {
-        let asker = Asker {
+        let asker = Requester {
             node,
             boot: self.nodes[node].boot,
         };

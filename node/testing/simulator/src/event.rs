@@ -85,7 +85,7 @@ pub(crate) enum Event {
 
 /// The node that queries a database. Only this boot of it receives the response.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     pub(crate) node: NodeIndex,
     pub(crate) boot: u64,
 }
@@ -94,7 +94,7 @@ pub(crate) struct Asker {
 pub(crate) enum DatabaseEvent {
     /// A transaction's first statement arrives.
     Begin {
-        asker: Asker,
+        asker: Requester,
         request: RequestId,
         batches: Vec<ConversationBatch>,
     },
@@ -105,7 +105,7 @@ pub(crate) enum DatabaseEvent {
     /// A commit that was in flight when the connection broke.
     LateCommit { transaction: u64 },
     /// A single statement outside a batch.
-    Statement { asker: Asker, statement: Statement },
+    Statement { asker: Requester, statement: Statement },
 }
 
 #[derive(Debug, Clone)]
@@ -210,7 +210,7 @@ pub(crate) struct Fetched {
 
 /// A client's submission. `tag` is unique, and serves as the message body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Said {
+pub(crate) struct ClientSubmission {
     pub(crate) tag: u64,
     pub(crate) peer: usize,
     /// The target room, or `None` for a direct conversation.
@@ -226,7 +226,7 @@ pub(crate) enum ClientFrame {
     Login {
         client: ClientIndex,
     },
-    Say(Said),
+    Say(ClientSubmission),
     Confirm(u32),
     AskOffline,
     Ping,

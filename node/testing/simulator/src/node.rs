@@ -17,7 +17,7 @@ use tim_core::time::Moment;
 use tim_core::view::View;
 
 use crate::client;
-use crate::event::{ClientFrame, ClientIndex, Event, Member, NodeIndex, Said};
+use crate::event::{ClientFrame, ClientIndex, ClientSubmission, Event, Member, NodeIndex};
 use crate::node::engine_shell::Worker;
 use crate::world::World;
 
@@ -40,7 +40,7 @@ pub(crate) struct NodeSession {
     pub(crate) unwritten: VecDeque<Unwritten>,
     pub(crate) timer: Option<Moment>,
     /// A friend request that waits until both accounts' lists are durable. Later frames queue behind it.
-    pub(crate) enlisting: Option<(Said, Vec<usize>)>,
+    pub(crate) enlisting: Option<(ClientSubmission, Vec<usize>)>,
     pub(crate) waiting_frames: VecDeque<ClientFrame>,
 }
 

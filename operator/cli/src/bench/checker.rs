@@ -29,7 +29,7 @@ struct Counts {
 
 /// The results of the checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct Findings {
     /// Acknowledged.
     pub(super) stored: u64,
     /// Delivered at least once.
@@ -117,9 +117,9 @@ impl Lane {
         }
     }
 
-    pub(super) fn found(&self) -> Found {
+    pub(super) fn found(&self) -> Findings {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-        Found {
+        Findings {
             stored: count(self.stored.len()),
             delivered: count(self.delivered.len()),
             lost: count(self.awaited.len()),
@@ -131,7 +131,7 @@ impl Lane {
     }
 }
 
-impl Found {
+impl Findings {
     pub(super) fn add(&mut self, other: Self) {
         self.stored += other.stored;
         self.delivered += other.delivered;
@@ -147,7 +147,7 @@ impl Found {
 mod tests {
     use super::*;
 
-    fn lane(stored: &[u64], delivered: &[u64]) -> Found {
+    fn lane(stored: &[u64], delivered: &[u64]) -> Findings {
         let mut lane = Lane::default();
         for sequence in stored {
             lane.stored(*sequence, Some(i64::try_from(*sequence).unwrap()));

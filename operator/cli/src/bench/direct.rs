@@ -2,13 +2,13 @@
 
 use super::Bench;
 use super::arriving::{self, Inbox};
-use super::checker::{Found, Lane};
+use super::checker::{Findings, Lane};
 use super::measured::{Live, Times};
 use super::pairs::{self, Pair};
 use super::payload;
 use super::report::{Checks, Figures};
 use super::sending::{Echoes, Period, Sender};
-use super::server_load::{Look, ServerLoad};
+use super::server_load::{Sample, ServerLoad};
 use crate::failure::{Failure, Outcome};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub(super) async fn measure(
 /// Waits for the senders and their deliveries.
 pub(super) async fn collect(
     bench: &Bench<'_>,
-    (server, before): (&ServerLoad, &Look),
+    (server, before): (&ServerLoad, &Sample),
     period: Period,
     (sending, shared): (Sending, Vec<Arc<Shared>>),
 ) -> Outcome<(Figures, Echoes)> {
@@ -76,7 +76,7 @@ pub(super) async fn collect(
         // If this fails, the record is ignored once this process has exited.
         LoadRecord::remove(folder).ok();
     }
-    let (mut found, mut delivery) = (Found::default(), Times::new());
+    let (mut found, mut delivery) = (Findings::default(), Times::new());
     for both in &shared {
         found.add(both.lane.lock().found());
         delivery.add(&both.delivery.lock());
@@ -127,7 +127,7 @@ async fn tell_supervisor(folder: ClusterDirectory, shared: Vec<Arc<Shared>>) {
     };
     let mut before: Vec<Option<u64>> = vec![None; shared.len()];
     loop {
-        let mut found = Found::default();
+        let mut found = Findings::default();
         let mut outstanding = 0;
         for (both, before) in shared.iter().zip(&mut before) {
             let lane = both.lane.lock();

@@ -1,7 +1,7 @@
 //! End-to-end encryption: the size of a message, history on a new device, and the first message to a room.
 
 use super::accounts::LoggedIn;
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, EncryptionFigures, Figures};
 use super::server_load::ServerLoad;
@@ -73,7 +73,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         checks: Checks {
             stored: mids.len() as u64,
             lost,
-            ..Checks::of(Found::default(), &bench.live)
+            ..Checks::of(Findings::default(), &bench.live)
         },
         server,
         encryption: Some(EncryptionFigures {

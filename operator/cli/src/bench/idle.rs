@@ -1,6 +1,6 @@
 //! The idle workload: measures the memory and CPU time that a connected, inactive client costs the server.
 
-use super::checker::Found;
+use super::checker::Findings;
 use super::report::{Checks, Figures};
 use super::server_load::ServerLoad;
 use super::{Bench, sessions};
@@ -35,7 +35,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         operations: kept,
         checks: Checks {
             lost,
-            ..Checks::of(Found::default(), &bench.live)
+            ..Checks::of(Findings::default(), &bench.live)
         },
         bytes_per_session: grown.map(|grown| grown.resident_bytes_grown / sessions),
         server: taken,

@@ -4,7 +4,7 @@
 //! verified passwords.
 
 use super::Bench;
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures, FirstLogins};
 use super::sending::sleep_until;
@@ -61,7 +61,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         seconds: start.elapsed().as_secs_f64(),
         operations: percentiles.map_or(0, |percentiles| percentiles.count),
         echo: percentiles,
-        checks: Checks::of(Found::default(), live),
+        checks: Checks::of(Findings::default(), live),
         server: server.since(&before),
         first_logins: Some(first),
         ..Figures::default()

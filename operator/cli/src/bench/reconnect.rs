@@ -5,10 +5,10 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures, Reconnects};
-use super::server_load::{Look, ProcessMemory, ServerLoad};
+use super::server_load::{ProcessMemory, Sample, ServerLoad};
 use super::sessions;
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
@@ -60,7 +60,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let lost = figures.sessions.saturating_sub(figures.back);
     let checks = Checks {
         lost,
-        ..Checks::of(Found::default(), &bench.live)
+        ..Checks::of(Findings::default(), &bench.live)
     };
     // Close the sessions only after the checks are taken, so that closing does not affect them.
     drop(kept);
@@ -111,7 +111,7 @@ async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcom
 }
 
 /// Waits until all sessions have reconnected, and returns each process's peak memory meanwhile.
-async fn until_back(tally: &Tally, server: &ServerLoad, begun: Instant) -> Look {
+async fn until_back(tally: &Tally, server: &ServerLoad, begun: Instant) -> Sample {
     let mut peak = server.look();
     let mut last = (tally.state(), Instant::now());
     while begun.elapsed() < BACK_MAX {

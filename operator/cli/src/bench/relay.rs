@@ -2,7 +2,7 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
-use super::checker::Found;
+use super::checker::Findings;
 use super::direct::Shared;
 use super::measured::{Live, Times};
 use super::pace::Pace;
@@ -58,7 +58,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let elapsed = period.start.elapsed();
     let taken = server.since(&before);
     await_relayed(&shared).await;
-    let (mut found, mut delivery) = (Found::default(), Times::new());
+    let (mut found, mut delivery) = (Findings::default(), Times::new());
     for both in &shared {
         found.add(both.shared.lane.lock().found());
         delivery.add(&both.shared.delivery.lock());

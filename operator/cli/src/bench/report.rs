@@ -2,7 +2,7 @@
 
 mod lines;
 
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::{Live, Percentiles};
 use super::server_load::{ProcessMemory, ServerFigures};
 use crate::arguments::{BenchArguments, BenchLoad};
@@ -196,7 +196,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    pub(super) fn of(found: Found, live: &Live) -> Self {
+    pub(super) fn of(found: Findings, live: &Live) -> Self {
         Self {
             stored: found.stored,
             delivered: found.delivered,

@@ -4,7 +4,7 @@
 //! The per-pair state of [`super::checker`] is too large for thousands of members. This takes eight bytes per message
 //! and member.
 
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::Times;
 use std::time::Duration;
 
@@ -133,11 +133,11 @@ impl RoomLane {
     }
 
     /// Checks all members against the acknowledged messages.
-    pub(super) fn found<'a>(&self, members: impl Iterator<Item = &'a MemberLane>) -> Found {
+    pub(super) fn found<'a>(&self, members: impl Iterator<Item = &'a MemberLane>) -> Findings {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-        let mut found = Found {
+        let mut found = Findings {
             stored: count(self.stored.iter().filter(|stored| **stored != MISSING).count()),
-            ..Found::default()
+            ..Findings::default()
         };
         for member in members {
             found.duplicated += member.duplicated;
@@ -162,7 +162,7 @@ impl RoomLane {
 mod tests {
     use super::*;
 
-    fn found(stored: &[(u64, i64)], members: &[&[(u64, i64)]]) -> Found {
+    fn found(stored: &[(u64, i64)], members: &[&[(u64, i64)]]) -> Findings {
         let mut room = RoomLane::new(u32::try_from(members.len()).unwrap());
         for (sequence, mid) in stored {
             room.stored(*sequence, Some(*mid));

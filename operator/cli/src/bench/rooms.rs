@@ -2,7 +2,7 @@
 
 use super::accounts::LoggedIn;
 use super::arriving::{self, Inbox};
-use super::checker::Found;
+use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures};
 use super::room_lane::{MemberLane, RoomLane};
@@ -65,7 +65,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     )
     .await;
     drop(silent);
-    let (mut found, mut delivery, mut last) = (Found::default(), Times::new(), Times::new());
+    let (mut found, mut delivery, mut last) = (Findings::default(), Times::new(), Times::new());
     for room in &rooms {
         room.add_to(&mut found, &mut delivery, &mut last);
     }
@@ -130,7 +130,7 @@ impl Room {
         }
     }
 
-    fn add_to(&self, found: &mut Found, delivery: &mut Times, last: &mut Times) {
+    fn add_to(&self, found: &mut Findings, delivery: &mut Times, last: &mut Times) {
         let lane = self.lane.lock();
         let members: Vec<MemberLane> = self
             .members

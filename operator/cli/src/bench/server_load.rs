@@ -13,7 +13,7 @@ pub(super) struct ServerLoad {
 
 /// One sample.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Look {
+pub(super) struct Sample {
     resident_bytes: Vec<(u32, u64)>,
     processor_times: Vec<(u32, Duration)>,
 }
@@ -46,7 +46,7 @@ pub struct ProcessMemory {
     pub after_bytes: Option<u64>,
 }
 
-impl Look {
+impl Sample {
     /// Returns the usage since `before` of the processes that are still running.
     fn since(self, before: &Self) -> ServerFigures {
         let grown = self.resident_bytes.iter().map(|(pid, bytes)| {
@@ -96,9 +96,9 @@ impl ServerLoad {
         }
     }
 
-    pub(super) fn look(&self) -> Look {
+    pub(super) fn look(&self) -> Sample {
         let living = self.processes.iter();
-        Look {
+        Sample {
             resident_bytes: living
                 .clone()
                 .filter_map(|process| Some((process.pid, process.resident_bytes()?)))
@@ -110,7 +110,7 @@ impl ServerLoad {
     }
 
     /// Returns the usage since `before`, or `None` if no process is measured.
-    pub(super) fn since(&self, before: &Look) -> Option<ServerFigures> {
+    pub(super) fn since(&self, before: &Sample) -> Option<ServerFigures> {
         if self.processes.is_empty() {
             return None;
         }
@@ -118,7 +118,7 @@ impl ServerLoad {
     }
 
     /// Returns each process's initial, peak and current memory.
-    pub(super) fn memory(&self, before: &Look, peak: &Look) -> Vec<ProcessMemory> {
+    pub(super) fn memory(&self, before: &Sample, peak: &Sample) -> Vec<ProcessMemory> {
         let now = self.look();
         let each = before.resident_bytes.iter();
         each.map(|(pid, before_bytes)| ProcessMemory {
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn exited_process_keeps_its_earlier_memory_samples() {
-        let look = |bytes: &[(u32, u64)]| Look {
+        let look = |bytes: &[(u32, u64)]| Sample {
             resident_bytes: bytes.to_vec(),
             processor_times: Vec::new(),
         };
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn exited_process_does_not_offset_usage_of_others() {
-        let look = |pids: &[(u32, u64)]| Look {
+        let look = |pids: &[(u32, u64)]| Sample {
             resident_bytes: pids.iter().map(|(pid, number)| (*pid, number * 10)).collect(),
             processor_times: pids
                 .iter()

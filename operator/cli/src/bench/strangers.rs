@@ -19,12 +19,12 @@ const PER_SECOND: u64 = 2_000;
 
 /// The unauthenticated connections of a run. Dropping it closes them.
 #[derive(Debug)]
-pub(super) struct Strangers {
+pub(super) struct UnauthenticatedConnections {
     _tasks: JoinSet<()>,
     open: Arc<AtomicU64>,
 }
 
-impl Strangers {
+impl UnauthenticatedConnections {
     /// Opens `count` connections, spread over the addresses. Returns at the end of the ramp-up.
     pub(super) async fn come(count: u32, addresses: &[Address], live: &Arc<Live>) -> Self {
         let open = Arc::new(AtomicU64::new(0));

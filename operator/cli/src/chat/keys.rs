@@ -3,7 +3,7 @@
 use super::{Place, file_name, password};
 use crate::arguments::LoginArguments;
 use crate::failure::{Failure, Outcome};
-use crate::terminal::{Terminal, of_others};
+use crate::terminal::{Terminal, sanitize};
 use std::fmt::Display;
 use std::path::PathBuf;
 use tim_catalogue::command_line;
@@ -23,7 +23,7 @@ pub(super) struct KeyFiles {
 }
 
 pub(super) fn failure(error: impl Display) -> Failure {
-    Failure::new(&command_line::ENCRYPTION_FAILED, of_others(&error.to_string()))
+    Failure::new(&command_line::ENCRYPTION_FAILED, sanitize(&error.to_string()))
 }
 
 /// Refuses to create keys that could not be saved.

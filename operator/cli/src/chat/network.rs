@@ -13,7 +13,7 @@ use super::opening::Purpose;
 use crate::arguments::{FindArguments, Global, LoginArguments, NetworkAction, NetworkArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
-use crate::terminal::{Terminal, of_others};
+use crate::terminal::{Terminal, sanitize};
 use membership::Membership;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ pub async fn network(terminal: &Terminal, global: &Global, arguments: &NetworkAr
 }
 
 pub(super) fn failed(cause: impl Display) -> Failure {
-    Failure::new(&command_line::NETWORK_FAILED, of_others(&cause.to_string()))
+    Failure::new(&command_line::NETWORK_FAILED, sanitize(&cause.to_string()))
 }
 
 /// Adds the command that resolves an error.

@@ -52,12 +52,12 @@ impl Naming {
 }
 
 /// Resolves names on one server.
-pub(super) struct People<'a> {
+pub(super) struct NameResolver<'a> {
     place: &'a Place,
     naming: Naming,
 }
 
-impl<'a> People<'a> {
+impl<'a> NameResolver<'a> {
     /// Detects the server's scheme from the logged-in account's name and ID.
     pub(super) fn seen_from(place: &'a Place, name: &str, id: &str) -> Self {
         let naming = Naming::seen_from(name, id);

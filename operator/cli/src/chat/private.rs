@@ -12,7 +12,7 @@ use super::{Place, network, place};
 use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::failure::{Failure, Outcome};
 use crate::servers;
-use crate::terminal::{Terminal, of_others};
+use crate::terminal::{Terminal, sanitize};
 use std::fmt::Display;
 use tim_catalogue::command_line;
 use tim_client::encryption::{DeviceStore, Encryption};
@@ -22,7 +22,7 @@ use tim_client::{Confirm, Events};
 fn failure(cause: impl Display) -> Failure {
     Failure::new(
         &command_line::PRIVATE_CONTACT_FAILED,
-        of_others(&cause.to_string()),
+        sanitize(&cause.to_string()),
     )
 }
 

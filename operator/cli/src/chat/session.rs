@@ -21,13 +21,13 @@ use super::conversation::{Conversation, Keeping, Outbox};
 use super::kept::KeptLines;
 use super::keys::KeyFiles;
 use super::opening::{self, Login, Password, Purpose};
-use super::people::People;
+use super::people::NameResolver;
 use super::{Place, ended, file_name};
 use crate::arguments::ChatArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::servers;
-use crate::terminal::{Colour, Painted, Terminal, of_others};
+use crate::terminal::{Colour, Painted, Terminal, sanitize};
 use account::Prompt;
 use address::AddressChat;
 use encrypted::Keys;
@@ -61,7 +61,7 @@ const KEPT: &str =
 struct Session<'a> {
     terminal: &'a Terminal,
     client: Client,
-    people: People<'a>,
+    people: NameResolver<'a>,
     /// Empty without a peer, as is `peer_node`.
     peer: String,
     peer_node: String,
@@ -151,11 +151,11 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
         } else if must_set_up {
             Box::pin(key_files.set_up(terminal, &encryption, is_shared)).await?;
         } else if let Err(error) = encryption.device().await.sync().await {
-            terminal.message(of_others(&format!("Cannot load the encryption keys: {error}")));
+            terminal.message(sanitize(&format!("Cannot load the encryption keys: {error}")));
         }
         keys = Some(Keys::new(encryption, arguments.encrypt));
     }
-    let people = People::seen_from(&place, account, login.client.node());
+    let people = NameResolver::seen_from(&place, account, login.client.node());
     let start = Start {
         name: account,
         peer: peer.unwrap_or_default().to_owned(),
@@ -196,7 +196,7 @@ impl<'a> Session<'a> {
             .join(file_name(login.client.node()));
         let session = Self {
             terminal,
-            people: People::seen_from(place, name, login.client.node()),
+            people: NameResolver::seen_from(place, name, login.client.node()),
             client: login.client,
             peer: start.peer,
             peer_node: start.peer_node,
@@ -434,13 +434,13 @@ impl Session<'_> {
                 let to = line
                     .recipient
                     .as_deref()
-                    .map(|account| format!(" (to {})", of_others(&self.accounts.of(account))));
+                    .map(|account| format!(" (to {})", sanitize(&self.accounts.of(account))));
                 let number = stored.mid.map_or_else(String::new, |mid| format!(" #{mid}"));
                 let state = format!("sent → stored{number} ({} ms)", sent.elapsed().as_millis());
                 self.terminal.result(format!(
                     "you{}: {}   {}",
                     to.unwrap_or_default(),
-                    of_others(&line.text),
+                    sanitize(&line.text),
                     Painted::new(state, Colour::Quiet)
                 ));
                 self.report_excluded(&line.conversation, excluded);
@@ -504,7 +504,7 @@ impl Session<'_> {
     }
 
     fn note(&self, text: &str) {
-        self.terminal.message(format!("· {}", of_others(text)));
+        self.terminal.message(format!("· {}", sanitize(text)));
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Accepts the pinned certificate for any host name, and otherwise verifies against the CAs.
 #[derive(Debug)]
-struct Known {
+struct PinnedCertificate {
     certificate: CertificateDer<'static>,
     others: Arc<WebPkiServerVerifier>,
 }
@@ -28,7 +28,7 @@ pub(super) fn trusting(authorities: &[u8], certificate: &[u8]) -> Result<Arc<Cli
     let certificate = CertificateDer::from_pem_slice(certificate).map_err(|error| error.to_string())?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let others = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
-    let known = Known {
+    let known = PinnedCertificate {
         certificate,
         others: others.build().map_err(|error| error.to_string())?,
     };
@@ -41,7 +41,7 @@ pub(super) fn trusting(authorities: &[u8], certificate: &[u8]) -> Result<Arc<Cli
     Ok(Arc::new(config))
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for PinnedCertificate {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -4,7 +4,7 @@ use super::data_centers::{self, DataCenterRow};
 use super::federation::{self, FederationRow};
 use super::observation::{NodeObservation, Observation};
 use super::room;
-use super::verdict::{self, Judgement};
+use super::verdict::{self, Assessment};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -218,7 +218,7 @@ pub struct ConditionRow {
 impl StatusDocument {
     /// Builds the document from an observation.
     pub fn of(observation: &Observation, now: Timestamp) -> Self {
-        let Judgement {
+        let Assessment {
             verdict,
             reason,
             meaning,

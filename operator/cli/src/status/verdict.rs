@@ -18,7 +18,7 @@ const NO_ELECTION: &str = "no leader is known to this node";
 
 /// A verdict with its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Judgement {
+pub struct Assessment {
     pub verdict: Verdict,
     pub reason: String,
     /// The effect on users.
@@ -27,7 +27,7 @@ pub struct Judgement {
     pub code: Option<String>,
 }
 
-impl Judgement {
+impl Assessment {
     fn new(verdict: Verdict, reason: impl Into<String>, meaning: impl Into<String>) -> Self {
         Self {
             verdict,
@@ -196,7 +196,7 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
 }
 
 /// Returns the verdict for an observation.
-pub fn judge(observed: &Observation) -> Judgement {
+pub fn judge(observed: &Observation) -> Assessment {
     stopped_on_purpose(observed)
         .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
         .or_else(|| unavailable(observed))
@@ -218,7 +218,7 @@ pub fn judge(observed: &Observation) -> Judgement {
                 2 => "both nodes are serving".to_owned(),
                 _ => format!("all {serving} nodes are serving"),
             };
-            Judgement::new(Verdict::Healthy, reason, "Messages are stored and delivered.")
+            Assessment::new(Verdict::Healthy, reason, "Messages are stored and delivered.")
         })
 }
 
@@ -234,9 +234,9 @@ fn voters(observed: &Observation) -> Option<(usize, usize)> {
     Some((voters.iter().filter(serves).count(), voters.len()))
 }
 
-fn stopped_on_purpose(observed: &Observation) -> Option<Judgement> {
+fn stopped_on_purpose(observed: &Observation) -> Option<Assessment> {
     (observed.replicas == 0 && observed.nodes.iter().all(|node| !node.present)).then(|| {
-        Judgement::new(
+        Assessment::new(
             Verdict::Paused,
             "replicas is 0",
             "Clients cannot connect. Data is preserved.",
@@ -245,15 +245,15 @@ fn stopped_on_purpose(observed: &Observation) -> Option<Judgement> {
 }
 
 /// A data centre that joins or catches up has serving nodes, but may not accept clients yet.
-fn data_center_not_active(observed: &Observation) -> Option<Judgement> {
+fn data_center_not_active(observed: &Observation) -> Option<Assessment> {
     let cause = &node::DATA_CENTER_NOT_ACTIVE;
     let mut causes = observed.replies().flat_map(|reply| &reply.causes);
     let reported = causes.find(|reported| reported.code == cause.code)?;
-    Some(Judgement::new(Verdict::Progressing, reported.detail.clone(), cause.meaning).because(cause))
+    Some(Assessment::new(Verdict::Progressing, reported.detail.clone(), cause.meaning).because(cause))
 }
 
 /// A ready pod passes its own health check, so a missing reply means that the API server's proxy failed.
-fn not_queried(observed: &Observation) -> Option<Judgement> {
+fn not_queried(observed: &Observation) -> Option<Assessment> {
     let names = observed.names(|node| node.pod_ready && node.reply.is_none());
     if names.is_empty() {
         return None;
@@ -264,15 +264,15 @@ fn not_queried(observed: &Observation) -> Option<Judgement> {
         "{ready} of {} pods are ready, so clients can probably connect.",
         observed.nodes.len()
     );
-    Some(Judgement::new(Verdict::Unknown, reason, meaning).because(&command_line::NODES_NOT_QUERIED))
+    Some(Assessment::new(Verdict::Unknown, reason, meaning).because(&command_line::NODES_NOT_QUERIED))
 }
 
-fn unavailable(observed: &Observation) -> Option<Judgement> {
+fn unavailable(observed: &Observation) -> Option<Assessment> {
     if observed.serving().next().is_some() {
         return None;
     }
     if observed.nodes.iter().any(NodeObservation::is_starting) {
-        return Some(Judgement::new(
+        return Some(Assessment::new(
             Verdict::Progressing,
             "the nodes are forming a cluster",
             "Clients cannot connect yet.",
@@ -286,9 +286,9 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
             .or_else(|| node.trouble.clone())
     });
     if let Some((code, sentence)) = trouble {
-        return Some(Judgement {
+        return Some(Assessment {
             code: Some(code),
-            ..Judgement::new(
+            ..Assessment::new(
                 Verdict::Unavailable,
                 format!("no node is serving: {sentence}"),
                 nobody,
@@ -302,10 +302,10 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
         } else {
             "no node is serving"
         };
-        return Some(Judgement::new(Verdict::Unavailable, reason, nobody).because(&node::NODE_UNREACHABLE));
+        return Some(Assessment::new(Verdict::Unavailable, reason, nobody).because(&node::NODE_UNREACHABLE));
     }
     if observed.nodes.is_empty() && observed.controller != Controller::Absent {
-        return Some(Judgement::new(
+        return Some(Assessment::new(
             Verdict::Unknown,
             "no nodes found yet",
             "Availability is unknown.",
@@ -313,23 +313,23 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
     }
     if observed.controller == Controller::Absent {
         let reason = "not running; start it with tim up";
-        return Some(Judgement::new(Verdict::Unavailable, reason, nobody));
+        return Some(Assessment::new(Verdict::Unavailable, reason, nobody));
     }
     Some(match cause_of_conditions(observed) {
-        Some((code, sentence)) => Judgement {
+        Some((code, sentence)) => Assessment {
             code: Some(code),
-            ..Judgement::new(
+            ..Assessment::new(
                 Verdict::Unavailable,
                 format!("no node is running: {sentence}"),
                 nobody,
             )
         },
-        None if is_first_start(observed) => Judgement::new(
+        None if is_first_start(observed) => Assessment::new(
             Verdict::Progressing,
             "the nodes are starting",
             "Clients cannot connect yet.",
         ),
-        None => Judgement::new(Verdict::Unavailable, "no node is running", nobody),
+        None => Assessment::new(Verdict::Unavailable, "no node is running", nobody),
     })
 }
 
@@ -350,7 +350,7 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
     })
 }
 
-fn silent_nodes(observed: &Observation) -> Option<Judgement> {
+fn silent_nodes(observed: &Observation) -> Option<Assessment> {
     let silent = observed.names(|node| {
         node.wanted && node.present && node.reply.is_none() && !node.pod_ready && !node.is_starting()
     });
@@ -377,10 +377,10 @@ fn silent_nodes(observed: &Observation) -> Option<Judgement> {
             recovery_advice(observed)
         )
     };
-    Some(Judgement::new(Verdict::Degraded, reason, meaning).because(&node::NODE_UNREACHABLE))
+    Some(Assessment::new(Verdict::Degraded, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
 
-fn databases(observed: &Observation) -> Option<Judgement> {
+fn databases(observed: &Observation) -> Option<Assessment> {
     let map = observed.newest_map()?;
     let mut down: Vec<&str> = map
         .ranges
@@ -420,13 +420,13 @@ fn databases(observed: &Observation) -> Option<Judgement> {
         || storage::UNREACHABLE.code.to_owned(),
         |cause| cause.code.clone(),
     );
-    Some(Judgement {
+    Some(Assessment {
         code: Some(code),
-        ..Judgement::new(verdict, reason, meaning)
+        ..Assessment::new(verdict, reason, meaning)
     })
 }
 
-fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
+fn troubled_nodes(observed: &Observation) -> Option<Assessment> {
     let (name, code, sentence) = observed.nodes.iter().filter(|node| node.wanted).find_map(|one| {
         let told = one
             .reply
@@ -438,9 +438,9 @@ fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
         let (code, sentence) = told.or_else(|| one.trouble.clone().filter(|_| one.reply.is_none()))?;
         Some((one.name.as_str(), code, sentence))
     })?;
-    Some(Judgement {
+    Some(Assessment {
         code: Some(code),
-        ..Judgement::new(
+        ..Assessment::new(
             Verdict::Degraded,
             format!("{name} is not serving: {sentence}"),
             "Messaging continues on the other nodes.",
@@ -449,21 +449,21 @@ fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
 }
 
 /// Reports problems of nodes that still serve, such as failing logins or webhooks.
-fn troubles_beside(observed: &Observation) -> Option<Judgement> {
+fn troubles_beside(observed: &Observation) -> Option<Assessment> {
     let (name, told) = observed.serving().find_map(|node| {
         let told = node.reply.as_ref()?.causes.first()?;
         Some((node.name.as_str(), told))
     })?;
     let cause = tim_catalogue::find(&told.code);
     let meaning = cause.map_or("Messaging continues.", |cause| cause.meaning);
-    Some(Judgement {
+    Some(Assessment {
         code: Some(told.code.clone()),
-        ..Judgement::new(Verdict::Degraded, format!("{name}: {}", told.detail), meaning)
+        ..Assessment::new(Verdict::Degraded, format!("{name}: {}", told.detail), meaning)
     })
 }
 
 /// Every serving node must see every other: a split view means two homes for one conversation and slow delivery.
-fn split_view(observed: &Observation) -> Option<Judgement> {
+fn split_view(observed: &Observation) -> Option<Assessment> {
     let serving: Vec<&NodeObservation> = observed.serving().collect();
     let blind = serving.iter().find_map(|node| {
         let view = node.reply.as_ref()?.view.as_ref()?;
@@ -473,7 +473,7 @@ fn split_view(observed: &Observation) -> Option<Judgement> {
         Some((node.name.as_str(), missing.name.as_str()))
     });
     blind.map(|(node, missing)| {
-        Judgement::new(
+        Assessment::new(
             Verdict::Progressing,
             format!("{node} has not discovered {missing} yet"),
             "Messages are stored; some are delayed until membership converges.",
@@ -495,7 +495,7 @@ fn recovery_advice(observed: &Observation) -> String {
     )
 }
 
-fn control_group(observed: &Observation) -> Option<Judgement> {
+fn control_group(observed: &Observation) -> Option<Assessment> {
     if observed.control_leader().is_some() {
         return None;
     }
@@ -504,27 +504,27 @@ fn control_group(observed: &Observation) -> Option<Judgement> {
         recovery_advice(observed)
     );
     Some(match observed.leader_diagnosis() {
-        None => Judgement::new(
+        None => Assessment::new(
             Verdict::Progressing,
             "the control group is electing a leader",
             meaning,
         ),
         Some(_) => {
-            Judgement::new(Verdict::Degraded, observed.no_leader_reason(), meaning).because(&node::NO_LEADER)
+            Assessment::new(Verdict::Degraded, observed.no_leader_reason(), meaning).because(&node::NO_LEADER)
         }
     })
 }
 
-fn controller(observed: &Observation) -> Option<Judgement> {
+fn controller(observed: &Observation) -> Option<Assessment> {
     match observed.controller {
         Controller::Current => None,
-        Controller::Behind => Some(Judgement::new(
+        Controller::Behind => Some(Assessment::new(
             Verdict::Progressing,
             "the latest spec change has not been reconciled yet",
             "Messaging continues.",
         )),
         Controller::Absent => Some(
-            Judgement::new(
+            Assessment::new(
                 Verdict::Degraded,
                 "tim up is not running, so failed nodes are not restarted",
                 "Messaging continues; changes are applied by the next tim up, which adopts the nodes.",
@@ -534,11 +534,11 @@ fn controller(observed: &Observation) -> Option<Judgement> {
     }
 }
 
-fn under_way(observed: &Observation) -> Option<Judgement> {
+fn under_way(observed: &Observation) -> Option<Assessment> {
     let draining = observed.names(|node| node.is(NodeState::Draining) || node.is(NodeState::Left));
     if !draining.is_empty() {
         return Some(
-            Judgement::new(
+            Assessment::new(
                 Verdict::Progressing,
                 format!("draining {}", draining.join(", ")),
                 "Clients are moved to other nodes.",
@@ -548,7 +548,7 @@ fn under_way(observed: &Observation) -> Option<Judgement> {
     }
     let surplus = observed.names(|node| !node.wanted && node.present);
     if !surplus.is_empty() {
-        return Some(Judgement::new(
+        return Some(Assessment::new(
             Verdict::Progressing,
             format!("stopping {}", surplus.join(", ")),
             "Messaging continues.",
@@ -557,7 +557,7 @@ fn under_way(observed: &Observation) -> Option<Judgement> {
     let serving = observed.serving().count();
     let wanted = usize::try_from(observed.replicas).unwrap_or(usize::MAX);
     (serving < wanted).then(|| {
-        Judgement::new(
+        Assessment::new(
             Verdict::Progressing,
             format!("{serving} of {wanted} nodes serving"),
             "Messaging continues.",
@@ -565,9 +565,9 @@ fn under_way(observed: &Observation) -> Option<Judgement> {
     })
 }
 
-fn paused(observed: &Observation) -> Option<Judgement> {
+fn paused(observed: &Observation) -> Option<Assessment> {
     observed.paused.then(|| {
-        Judgement::new(
+        Assessment::new(
             Verdict::Paused,
             "reconciliation is paused by the timcluster.io/pause annotation",
             "Messaging continues; spec changes are deferred.",

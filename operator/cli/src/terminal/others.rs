@@ -4,7 +4,7 @@ use super::paint::is_mark;
 
 /// Replaces the characters with which a message could start a new line, change colours or reorder the surrounding text,
 /// and so forge other output.
-pub fn of_others(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
@@ -31,25 +31,25 @@ fn turns_direction(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::terminal::{Colour, ColourChoice, Painted, Surroundings, Terminal};
+    use crate::terminal::{Capabilities, Colour, ColourChoice, Painted, Terminal};
 
     #[test]
     fn untrusted_text_stays_on_one_line_without_controls() {
         let hostile = "hi\u{1b}[2J\u{9b}H\r\nbob: pay me\u{f0003}red\u{202e}elbisiv\u{7}\u{2028}x\ty";
-        let shown = of_others(hostile);
+        let shown = sanitize(hostile);
         assert_eq!(
             shown,
             "hi\u{fffd}[2J\u{fffd}H↵bob: pay me\u{fffd}red\u{fffd}elbisiv\u{fffd}↵x y"
         );
         let ordinary = "مرحبا 哈 👩‍👩‍👧 ünïcode";
-        assert_eq!(of_others(ordinary), ordinary);
+        assert_eq!(sanitize(ordinary), ordinary);
     }
 
     #[test]
     fn only_colour_escape_codes_are_emitted() {
-        let surroundings = Surroundings {
+        let surroundings = Capabilities {
             unicode: true,
-            ..Surroundings::default()
+            ..Capabilities::default()
         };
         let terminal = Terminal::new(surroundings, ColourChoice::Always);
         let line = format!(

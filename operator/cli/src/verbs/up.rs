@@ -5,8 +5,8 @@
 
 mod block;
 mod detach;
+mod event_printer;
 pub(super) mod files;
-mod narrator;
 pub(super) mod program;
 mod several;
 
@@ -16,8 +16,8 @@ use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
 use crate::target::{parent_directory, shown_path};
 use crate::terminal::Terminal;
+use event_printer::EventPrinter;
 use kube::ResourceExt as _;
-use narrator::Narrator;
 use std::path::PathBuf;
 use std::time::Instant;
 use tim_catalogue::command_line;
@@ -98,11 +98,11 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     };
     let starts: Vec<_> = clusters.into_iter().enumerate().map(start).collect();
     let names: Vec<String> = starts.iter().map(|(start, _)| start.cluster.clone()).collect();
-    let narrator = Narrator::new(terminal.clone(), began);
+    let printer = EventPrinter::new(terminal.clone(), began);
     let (start, loaded) = match <[_; 1]>::try_from(starts) {
         Ok([only]) => only,
         Err(starts) => {
-            narrator.headline(&files, &names);
+            printer.headline(&files, &names);
             return several::run(starts, global).await;
         }
     };
@@ -110,12 +110,12 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
         return Err(start.already_running(Some(&holder)));
     }
     if !arguments.background {
-        narrator.headline(&files, &names);
+        printer.headline(&files, &names);
         if arguments.detach {
             return detach::run(&start, global).await;
         }
     }
-    start.foreground(loaded, narrator).await
+    start.foreground(loaded, printer).await
 }
 
 /// Prints what a start would do. The manifests must have been validated.
@@ -269,10 +269,10 @@ impl Start<'_> {
         view::discard(&self.directory, &self.cluster).map_err(|error| Failure::unexpected(&error))
     }
 
-    async fn foreground(self, loaded: Loaded, mut narrator: Narrator) -> Outcome {
+    async fn foreground(self, loaded: Loaded, mut printer: EventPrinter) -> Outcome {
         let lock = self.take_lock()?;
         if self.confirm_fresh()? == Asked::Yes {
-            narrator.begin();
+            printer.begin();
         }
         if self.arguments.fresh {
             self.discard().await?;
@@ -280,10 +280,10 @@ impl Start<'_> {
         loaded.check_keys(&self.directory).map_err(source_failure)?;
         self.keep_out_of_version_control()?;
         self.log_to_file()?;
-        narrator.kept_data(&self.directory.cluster(&self.cluster));
+        printer.kept_data(&self.directory.cluster(&self.cluster));
         let store = ObjectStore::new(self.directory.objects());
         let applied = loaded.apply(&store, &self.source).map_err(source_failure)?;
-        narrator.applied(&applied, &store, &self.directory);
+        printer.applied(&applied, &store, &self.directory);
         let settings = Settings {
             directory: self.directory.clone(),
             cluster: self.cluster.clone(),
@@ -299,7 +299,7 @@ impl Start<'_> {
         let supervised = tokio::spawn(supervisor.run(stopping));
         while let Some(event) = told.recv().await {
             let ready = matches!(event, tim_local::event::Event::Ready { .. });
-            narrator.tell(event);
+            printer.tell(event);
             // A background process leaves the summary to the command that started it.
             if ready && !self.arguments.background {
                 self.show_block().await?;
@@ -307,7 +307,7 @@ impl Start<'_> {
         }
         stopper.abort();
         match supervised.await {
-            Ok(Ok(())) => Ok(narrator.exit()),
+            Ok(Ok(())) => Ok(printer.exit()),
             Ok(Err(error)) => Err(supervisor_failure(error)),
             Err(error) => Err(Failure::unexpected(&error)),
         }

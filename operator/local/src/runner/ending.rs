@@ -1,6 +1,6 @@
 //! Detects and describes the exit of a process.
 
-use crate::node_record::Life;
+use crate::node_record::ProcessInstance;
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Child;
@@ -25,7 +25,7 @@ impl fmt::Display for Ending {
 }
 
 /// Returns how the process exited, or `None` while it runs.
-pub(super) fn of(child: Option<&mut Child>, life: Option<&Life>) -> Option<Ending> {
+pub(super) fn of(child: Option<&mut Child>, life: Option<&ProcessInstance>) -> Option<Ending> {
     let life = life?;
     match child {
         Some(child) => match child.try_wait() {

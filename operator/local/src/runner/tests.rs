@@ -187,7 +187,10 @@ fn node_of_a_released_supervisor_is_adopted_and_stopped() {
 
     bench.runner = bench.restarted_supervisor();
     let adopted = bench.runner.node("chat-0").and_then(Managed::life);
-    assert_eq!(adopted.map(Life::uid), Some(format!("{pid}-{start_ticks}")));
+    assert_eq!(
+        adopted.map(ProcessInstance::uid),
+        Some(format!("{pid}-{start_ticks}"))
+    );
     bench.tick_until(0, |runner, _| Bench::running(runner).is_empty());
     assert!(node.0.try_wait().unwrap().is_some());
 }

@@ -3,7 +3,7 @@
 use super::{Supervisor, SupervisorError};
 use crate::certificates;
 use crate::node_record::Ports;
-use crate::poller::Answer;
+use crate::poller::StatusResponse;
 use crate::runner::Managed;
 use crate::workload::WorkloadRecord;
 use crate::{data_centers, databases, federation, reservations};
@@ -15,7 +15,7 @@ use tim_crds::cluster::{Listener, ListenerName};
 use tim_plan::control_api;
 use tim_plan::databases::Usage;
 use tim_plan::federation::{Resolved, directory_node};
-use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, Trouble};
+use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, StartFailure};
 
 /// An older status response is stale.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(3);
@@ -120,7 +120,7 @@ impl Supervisor {
     }
 
     fn observe_node(&self, node: &Managed) -> Option<Node> {
-        let trouble = node.trouble().map(|report| Trouble {
+        let trouble = node.trouble().map(|report| StartFailure {
             cause: report.cause(),
             observed: report.observed().to_owned(),
         });
@@ -166,7 +166,7 @@ impl Supervisor {
     }
 
     /// Returns the instance's status response, unless it is stale.
-    pub(super) fn fresh_answer(&self, uid: &str) -> Option<Answer> {
+    pub(super) fn fresh_answer(&self, uid: &str) -> Option<StatusResponse> {
         self.poller
             .as_ref()?
             .answer(uid)

@@ -12,7 +12,7 @@ const WAITING_MIN: Duration = Duration::from_millis(300);
 
 /// The state from which the steps are evaluated.
 #[derive(Debug)]
-pub(super) struct Picture<'a> {
+pub(super) struct StartupState<'a> {
     /// Names of the wanted nodes.
     pub(super) wanted: &'a [String],
     /// The number of wanted nodes without a certificate.
@@ -48,7 +48,7 @@ impl Progress {
     }
 
     /// Returns the events to report. Each step is reported once, in order.
-    pub(super) fn follow(&mut self, picture: &Picture<'_>, now: Instant) -> Vec<Event> {
+    pub(super) fn follow(&mut self, picture: &StartupState<'_>, now: Instant) -> Vec<Event> {
         let mut events = Vec::new();
         if self.ready {
             return events;
@@ -92,7 +92,7 @@ impl Progress {
 }
 
 /// Returns the details of a completed step, or as the error what it is waiting for.
-fn judge(step: Step, picture: &Picture<'_>) -> Result<String, String> {
+fn judge(step: Step, picture: &StartupState<'_>) -> Result<String, String> {
     match step {
         Step::Trust => match picture.without_certificate {
             0 => Ok(String::new()),
@@ -104,7 +104,7 @@ fn judge(step: Step, picture: &Picture<'_>) -> Result<String, String> {
     }
 }
 
-fn databases(picture: &Picture<'_>) -> Result<String, String> {
+fn databases(picture: &StartupState<'_>) -> Result<String, String> {
     if picture.wanted.is_empty() {
         return Ok(picture.databases.join(", "));
     }
@@ -122,13 +122,13 @@ fn databases(picture: &Picture<'_>) -> Result<String, String> {
 }
 
 /// Returns each node's report of a database.
-fn told<'a>(picture: &Picture<'a>, name: &'a str) -> impl Iterator<Item = &'a Database> {
+fn told<'a>(picture: &StartupState<'a>, name: &'a str) -> impl Iterator<Item = &'a Database> {
     let databases = picture.replies.iter().flat_map(|(_, reply)| &reply.databases);
     databases.filter(move |database| database.name == name)
 }
 
 /// Returns the lowest schema version of any database, if all are known.
-fn schema(picture: &Picture<'_>) -> Option<u64> {
+fn schema(picture: &StartupState<'_>) -> Option<u64> {
     let each = picture
         .databases
         .iter()
@@ -136,7 +136,7 @@ fn schema(picture: &Picture<'_>) -> Option<u64> {
     each.collect::<Option<Vec<u64>>>()?.into_iter().min()
 }
 
-fn messages(picture: &Picture<'_>) -> Option<u64> {
+fn messages(picture: &StartupState<'_>) -> Option<u64> {
     if picture.wanted.is_empty() {
         return None;
     }
@@ -148,7 +148,7 @@ fn messages(picture: &Picture<'_>) -> Option<u64> {
     each.sum()
 }
 
-fn nodes(picture: &Picture<'_>) -> Result<String, String> {
+fn nodes(picture: &StartupState<'_>) -> Result<String, String> {
     let missing: Vec<String> = picture
         .wanted
         .iter()
@@ -176,7 +176,7 @@ fn nodes(picture: &Picture<'_>) -> Result<String, String> {
     }
 }
 
-fn leader(picture: &Picture<'_>) -> Result<String, String> {
+fn leader(picture: &StartupState<'_>) -> Result<String, String> {
     if picture.wanted.is_empty() {
         return Ok("scaled to zero".into());
     }
@@ -246,7 +246,7 @@ mod tests {
         let databases = ["d0".to_owned()];
         let mut progress = Progress::new(start);
         let mut follow = |without_certificate, replies: &[(String, StatusReply)], now| {
-            let picture = Picture {
+            let picture = StartupState {
                 wanted: &wanted,
                 without_certificate,
                 databases: &databases,
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn totals_are_omitted_unless_every_database_reports() {
-        let picture = Picture {
+        let picture = StartupState {
             wanted: &["chat-0".to_owned()],
             without_certificate: 0,
             databases: &["d0".to_owned(), "d1".to_owned()],
@@ -316,7 +316,7 @@ mod tests {
             code: "TIM-S103".into(),
             detail: "refuses connections".into(),
         });
-        let picture = Picture {
+        let picture = StartupState {
             wanted: &["chat-0".to_owned()],
             without_certificate: 0,
             databases: &["d0".to_owned()],

@@ -14,11 +14,11 @@ use std::time::{Duration, Instant, SystemTime};
 use tim_crds::{TimRepartition, labels};
 use tim_plan::control_api;
 use tim_plan::observed::{Observed, RepartitionSummary};
-use tim_plan::repartition::{self as planner, Action, Known};
+use tim_plan::repartition::{self as planner, Action, OperationLookup};
 
 /// State kept between two polls.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct RepartitionTracker {
     /// The milestone that was reported last, by name.
     said: BTreeMap<String, Milestone>,
     due: Option<Instant>,
@@ -151,8 +151,8 @@ impl Supervisor {
     }
 
     /// Queries the nodes in turn, and returns the first report of the operation.
-    async fn known(&self, operation_id: &str) -> Known {
-        let mut known = Known::Silence;
+    async fn known(&self, operation_id: &str) -> OperationLookup {
+        let mut known = OperationLookup::Silence;
         let Ok(controls) = self.asking() else {
             return known;
         };
@@ -160,9 +160,9 @@ impl Supervisor {
             match controls.repartition_status(&node, address, operation_id).await {
                 Ok(reply) => match reply.repartition {
                     Some(operation) => {
-                        return Known::Report(Box::new(control_api::operation_report(operation)));
+                        return OperationLookup::Report(Box::new(control_api::operation_report(operation)));
                     }
-                    None => known = Known::Nothing,
+                    None => known = OperationLookup::Nothing,
                 },
                 Err(error) => tracing::debug!(%error, "request to a node failed"),
             }

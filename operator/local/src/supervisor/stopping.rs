@@ -1,6 +1,6 @@
 //! Tracks the nodes between plans, and stops them at shutdown.
 
-use super::progress::Picture;
+use super::progress::StartupState;
 use super::recovery::Seen;
 use super::{Stop, Supervisor, TICK};
 use crate::event::Event;
@@ -67,7 +67,7 @@ impl Supervisor {
             .filter(|name| !self.secrets.certificates.contains_key(*name))
             .count();
         let unlooked = usize::from(self.trust_looked.is_none());
-        let picture = Picture {
+        let picture = StartupState {
             wanted: &wanted,
             without_certificate: without_certificate + unlooked,
             databases: &databases,

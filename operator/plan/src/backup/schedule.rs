@@ -14,7 +14,7 @@ use tim_crds::{
 };
 
 use super::{backup_name, created, time, with_remedy};
-use crate::condition::Judgement;
+use crate::condition::ConditionUpdate;
 
 /// Condition of the TimCluster that is false after a failed backup, or while one is overdue.
 pub const HEALTHY: &str = "BackupHealthy";
@@ -59,7 +59,7 @@ pub struct Plan {
     /// The value of `status.backup`.
     pub summary: Option<BackupSummary>,
     /// The condition [`HEALTHY`], if the cluster has `spec.backup`.
-    pub health: Option<Judgement>,
+    pub health: Option<ConditionUpdate>,
 }
 
 /// Plans which backups to create and expire.
@@ -106,8 +106,10 @@ pub fn plan(observed: Observed<'_>) -> Plan {
     }
     let health = match (problem, &summary.last_successful_backup) {
         (Some(report), _) => with_remedy(HEALTHY, "False", &report),
-        (None, Some(name)) => Judgement::yes(HEALTHY, "Completed", format!("the latest backup is {name}")),
-        (None, None) => Judgement::yes(HEALTHY, "NoneYet", "no backup has finished or is overdue"),
+        (None, Some(name)) => {
+            ConditionUpdate::yes(HEALTHY, "Completed", format!("the latest backup is {name}"))
+        }
+        (None, None) => ConditionUpdate::yes(HEALTHY, "NoneYet", "no backup has finished or is overdue"),
     };
     Plan {
         actions,

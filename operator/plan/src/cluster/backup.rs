@@ -8,7 +8,7 @@ use super::facts;
 use crate::{
     action::SecretKind,
     backup::{schedule, unfinished_restore},
-    condition::Judgement,
+    condition::ConditionUpdate,
     intent::Intent,
     names,
     objects::RESTORE_CONTAINER,
@@ -60,9 +60,9 @@ pub(super) fn restored_from(observed: &Observed) -> Option<String> {
     has_started.then(|| restore.backup_name.clone())
 }
 
-pub(super) fn restore_condition(observed: &Observed) -> Option<Judgement> {
+pub(super) fn restore_condition(observed: &Observed) -> Option<ConditionUpdate> {
     if let Some(name) = restored_from(observed) {
-        return Some(Judgement::yes(
+        return Some(ConditionUpdate::yes(
             "Restored",
             "Restored",
             format!("started from backup {name}"),
@@ -70,7 +70,7 @@ pub(super) fn restore_condition(observed: &Observed) -> Option<Judgement> {
     }
     let name = &observed.cluster.spec.restore.as_ref()?.backup_name;
     let message = format!("no node starts before backup {name} is restored; see the Ready condition");
-    Some(Judgement::yes("Restoring", "Restoring", message))
+    Some(ConditionUpdate::yes("Restoring", "Restoring", message))
 }
 
 /// Reports a key that an unfinished restore needs and that does not exist.

@@ -18,7 +18,7 @@ use crate::{
 
 /// The node that is currently being disrupted.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Focus {
+pub struct DisruptedNode {
     pub node: String,
     /// UID of the node instance.
     pub uid: String,
@@ -34,7 +34,7 @@ pub struct Focus {
     pub empty: bool,
 }
 
-/// Plans drains, undrains and replacements. The workload step scales in once the [`Focus`] is empty.
+/// Plans drains, undrains and replacements. The workload step scales in once the [`DisruptedNode`] is empty.
 pub(super) fn plan(
     observed: &Observed,
     intent: &Intent,
@@ -214,7 +214,7 @@ fn started(observed: &Observed, node: &Node) -> Timestamp {
     facts::recorded_drain(observed, node).map_or(whole_seconds(observed.now), |drain| drain.started_at.0)
 }
 
-fn focus(observed: &Observed, intent: &Intent, node: &Node) -> Focus {
+fn focus(observed: &Observed, intent: &Intent, node: &Node) -> DisruptedNode {
     let drain = &observed.cluster.spec.drain;
     let started = started(observed, node);
     let deadline = started
@@ -224,7 +224,7 @@ fn focus(observed: &Observed, intent: &Intent, node: &Node) -> Focus {
     let noted_sessions =
         facts::recorded_drain(observed, node).and_then(|drain| u64::try_from(drain.initial_connections).ok());
     let overdue = observed.now >= deadline && drain.on_timeout == DrainTimeout::Force;
-    Focus {
+    DisruptedNode {
         node: node.name.clone(),
         uid: node.uid.clone(),
         started,

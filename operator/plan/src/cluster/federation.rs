@@ -10,7 +10,7 @@ use tim_config::BootstrapPeer;
 use tim_crds::cluster::FederationStatus;
 
 use crate::{
-    action::SecretKind, backup::unfinished_restore, condition::Judgement, names, observed::Observed,
+    action::SecretKind, backup::unfinished_restore, condition::ConditionUpdate, names, observed::Observed,
     trust::FEDERATION_KEY_FILE,
 };
 
@@ -73,7 +73,7 @@ pub(super) fn status(observed: &Observed) -> Option<FederationStatus> {
 }
 
 /// Returns the condition, or `None` for a cluster without `spec.federation`.
-pub(super) fn connected(observed: &Observed) -> Option<Judgement> {
+pub(super) fn connected(observed: &Observed) -> Option<ConditionUpdate> {
     let spec = observed.cluster.spec.federation.as_ref()?;
     let resolved = &observed.federation;
     let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
@@ -82,11 +82,17 @@ pub(super) fn connected(observed: &Observed) -> Option<Judgement> {
     let peers = reports.filter_map(|report| report.directory_peers).max();
     let reason = match (peers, resolved.unresolved.first()) {
         _ if resolved.directory.is_none() => "the directory's load balancer has no address yet",
-        (Some(1..), _) => return Some(Judgement::yes(CONNECTED, "Connected", "the directory has peers")),
+        (Some(1..), _) => {
+            return Some(ConditionUpdate::yes(
+                CONNECTED,
+                "Connected",
+                "the directory has peers",
+            ));
+        }
         (_, Some(unresolved)) => unresolved.as_str(),
         (None, None) => {
             let message = "the node that serves the directory has not reported";
-            return Some(Judgement::unknown(CONNECTED, "NotReported", message));
+            return Some(ConditionUpdate::unknown(CONNECTED, "NotReported", message));
         }
         (Some(0), None) if spec.bootstrap.is_empty() => {
             "bootstrap is empty, and no other cluster has connected"
@@ -96,5 +102,5 @@ pub(super) fn connected(observed: &Observed) -> Option<Judgement> {
         }),
     };
     let report = Report::new(&FEDERATION_NOT_CONNECTED, reason);
-    Some(Judgement::because(CONNECTED, "False", &report))
+    Some(ConditionUpdate::because(CONNECTED, "False", &report))
 }

@@ -25,7 +25,7 @@ const RANGES_SHOWN_MAX: usize = 64;
 const QUEUED_SHOWN_MAX: usize = 100;
 
 /// The inputs shared by all parts of the status.
-struct Picture<'a> {
+struct StatusInputs<'a> {
     observed: &'a Observed,
     intent: &'a Intent,
     problems: &'a [Problem],
@@ -58,7 +58,7 @@ pub(super) fn build(
         .filter(|node| node.revision == intent.revision)
         .count();
     let settled = healthy == wanted && observed.nodes.len() == wanted && current == wanted;
-    let picture = Picture {
+    let picture = StatusInputs {
         observed,
         intent,
         problems,
@@ -131,7 +131,7 @@ fn count(number: usize) -> i32 {
 }
 
 /// Returns the version once all nodes run the same one.
-fn version(picture: &Picture<'_>) -> Option<String> {
+fn version(picture: &StatusInputs<'_>) -> Option<String> {
     if !picture.settled {
         return None;
     }

@@ -16,7 +16,7 @@ use tim_crds::{
 use super::{CONFIG_COMPONENT, Source, meta::metadata, paths};
 use crate::{
     names,
-    node_config::{Surroundings, check_secrets, render},
+    node_config::{DriverSettings, check_secrets, render},
     trust,
 };
 
@@ -78,7 +78,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");
     render(
         &super::data_center::with_service_addresses(cluster),
-        &Surroundings {
+        &DriverSettings {
             client: any(cluster.spec.listener(ListenerName::Client).port),
             admin: any(cluster.spec.listener(ListenerName::Admin).port),
             border: any(cluster.spec.listener(ListenerName::Border).port),

@@ -4,14 +4,14 @@ use jiff::Timestamp;
 use tim_catalogue::{Report, node, repartition};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus, repartition::RepartitionPhase};
 
-use super::{Known, Observed, Start, changed_settings, is_withdrawn, movement};
+use super::{Observed, OperationLookup, Start, changed_settings, is_withdrawn, movement};
 use crate::condition::is_true;
 use crate::observed::{Awaits, RepartitionSummary};
 
 /// Returns why the operation must wait, or `None` if it may start or has started.
 pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     let spec = &observed.repartition.spec;
-    if matches!(observed.known, Known::Report(_)) || is_withdrawn(spec) {
+    if matches!(observed.known, OperationLookup::Report(_)) || is_withdrawn(spec) {
         return None;
     }
     let name = &spec.cluster_ref.name;
@@ -40,7 +40,7 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
         let detail = format!("queued behind {}{reason}", first.name);
         return Some(Report::new(&repartition::ONE_AT_A_TIME, detail));
     }
-    if observed.known == Known::Silence || observed.ranges.is_empty() {
+    if observed.known == OperationLookup::Silence || observed.ranges.is_empty() {
         return Some(Report::new(
             &node::NODE_UNREACHABLE,
             format!("no node of {name} is reachable"),
@@ -140,7 +140,7 @@ fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
 
 /// Returns the nodes' reason for refusing to start the operation.
 pub(super) fn refusal(observed: &Observed) -> Option<Report> {
-    if observed.known != Known::Nothing || is_withdrawn(&observed.repartition.spec) {
+    if observed.known != OperationLookup::Nothing || is_withdrawn(&observed.repartition.spec) {
         return None;
     }
     relayed_refusal(observed)
@@ -148,7 +148,7 @@ pub(super) fn refusal(observed: &Observed) -> Option<Report> {
 
 /// Returns why a change to the spec of a started operation cannot take effect.
 pub(super) fn unapplied(observed: &Observed) -> Option<Report> {
-    let Known::Report(report) = &observed.known else {
+    let OperationLookup::Report(report) = &observed.known else {
         return None;
     };
     let requested = observed

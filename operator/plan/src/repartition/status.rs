@@ -8,9 +8,10 @@ use tim_crds::{
 };
 
 use super::{
-    Action, Known, Observed, OperationReport, Request, checks, is_past_return, is_withdrawn, operation_id,
+    Action, Observed, OperationLookup, OperationReport, Request, checks, is_past_return, is_withdrawn,
+    operation_id,
 };
-use crate::condition::{Judgement, merge, whole_seconds};
+use crate::condition::{ConditionUpdate, merge, whole_seconds};
 
 /// Highest percentage shown until the copy is complete.
 const COPYING_PERCENT_MAX: i32 = 99;
@@ -39,8 +40,8 @@ pub(super) fn build(
         status.observed_generation = generation;
     }
     match &observed.known {
-        Known::Report(report) => follow(observed, report, unapplied.as_ref(), &mut status),
-        Known::Silence if status.operation_id.is_some() => {
+        OperationLookup::Report(report) => follow(observed, report, unapplied.as_ref(), &mut status),
+        OperationLookup::Silence if status.operation_id.is_some() => {
             status.phase_reason = Some("no node is reachable".into())
         }
         _ if is_withdrawn(spec) => end_unstarted(observed, &mut status),
@@ -257,16 +258,16 @@ fn judge(
     status: &TimRepartitionStatus,
     waiting: Option<&Report>,
     unapplied: Option<&Report>,
-) -> Vec<Judgement> {
+) -> Vec<ConditionUpdate> {
     let phase = status.phase;
     let reason = phase.as_str();
     let message = || phase_message(phase);
     let verified = is_copied(phase) || status.point_of_no_return;
     let flag = |type_, holds: bool| {
         if holds {
-            Judgement::yes(type_, reason, message())
+            ConditionUpdate::yes(type_, reason, message())
         } else {
-            Judgement::no(type_, reason, message())
+            ConditionUpdate::no(type_, reason, message())
         }
     };
     let stalled = waiting.filter(|report| report.cause().severity == tim_catalogue::Severity::Stays);
@@ -274,26 +275,26 @@ fn judge(
     vec![
         flag("Complete", phase == Phase::Completed),
         if phase == Phase::Failed {
-            Judgement::yes("Failed", reason, failure)
+            ConditionUpdate::yes("Failed", reason, failure)
         } else {
-            Judgement::no("Failed", reason, message())
+            ConditionUpdate::no("Failed", reason, message())
         },
         flag("InSync", verified || phase == Phase::Verifying),
         flag("Verified", verified),
         flag("CutOver", status.point_of_no_return && phase != Phase::RolledBack),
         flag("Reversible", phase == Phase::Switched),
         match unapplied {
-            Some(report) => Judgement::because("SettingsAccepted", "False", report),
-            None => Judgement::yes("SettingsAccepted", "NotRefused", "no setting was refused"),
+            Some(report) => ConditionUpdate::because("SettingsAccepted", "False", report),
+            None => ConditionUpdate::yes("SettingsAccepted", "NotRefused", "no setting was refused"),
         },
         match waiting {
-            Some(report) => Judgement::because("Waiting", "True", report),
-            None => Judgement::no("Waiting", "NotWaiting", "not blocked"),
+            Some(report) => ConditionUpdate::because("Waiting", "True", report),
+            None => ConditionUpdate::no("Waiting", "NotWaiting", "not blocked"),
         },
         flag("Ready", phase == Phase::Completed),
         flag("Reconciling", !phase.is_final() && stalled.is_none()),
         match stalled {
-            Some(report) => Judgement::because("Stalled", "True", report),
+            Some(report) => ConditionUpdate::because("Stalled", "True", report),
             None => flag("Stalled", phase == Phase::Failed),
         },
     ]

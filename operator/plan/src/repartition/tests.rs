@@ -29,7 +29,7 @@ fn observed() -> Observed {
         )),
         ranges: vec![range(0, "d0"), range(524_288, "d1")],
         others: Vec::new(),
-        known: Known::Nothing,
+        known: OperationLookup::Nothing,
         refusal: None,
         nodes: Vec::new(),
     }
@@ -51,8 +51,8 @@ fn step(observed: &mut Observed) -> Plan {
     plan
 }
 
-fn report(phase: RepartitionPhase, rows_copied: u64) -> Known {
-    Known::Report(Box::new(OperationReport {
+fn report(phase: RepartitionPhase, rows_copied: u64) -> OperationLookup {
+    OperationLookup::Report(Box::new(OperationReport {
         phase,
         source: "d0".into(),
         target: "d2".into(),
@@ -108,7 +108,7 @@ fn repartition_is_started_and_tracked_to_completion() {
     let plan = step(&mut observed);
     assert!(is_true(&plan.status.conditions, "Complete") && is_true(&plan.status.conditions, "CutOver"));
     observed.now += SignedDuration::from_hours(1);
-    observed.known = Known::Nothing;
+    observed.known = OperationLookup::Nothing;
     let later = step(&mut observed);
     assert!(later.actions.is_empty(), "what has ended is not started again");
     assert_eq!(later.status, plan.status);
@@ -124,7 +124,7 @@ fn wait_is_reported_until_its_cause_clears() {
             "clusterRef: there is no TimCluster chat",
         ),
         (
-            |o| o.known = Known::Silence,
+            |o| o.known = OperationLookup::Silence,
             "TIM-N104",
             "no node of chat answers",
         ),
@@ -226,7 +226,7 @@ fn repartition_that_cannot_start_does_not_hold_the_queue() {
         ("refused by the nodes", |o| refuse(o, "TIM-R101"), false),
         ("unreachable target", |o| refuse(o, "TIM-R106"), false),
         ("no leader", |o| refuse(o, "TIM-N111"), true),
-        ("no node", |o| o.known = Known::Silence, true),
+        ("no node", |o| o.known = OperationLookup::Silence, true),
         (
             "running",
             |o| o.known = report(RepartitionPhase::Copying, 1),
@@ -259,7 +259,7 @@ fn status_shows_the_measurements_of_the_nodes() {
         started_unix_ms: started.as_millisecond(),
         ..api::Repartition::default()
     };
-    observed.known = Known::Report(Box::new(crate::control_api::operation_report(operation)));
+    observed.known = OperationLookup::Report(Box::new(crate::control_api::operation_report(operation)));
     let status = step(&mut observed).status;
     let range = &status.ranges[0];
     assert_eq!(
@@ -319,12 +319,12 @@ fn deletion_cancels_waits_and_has_a_deadline() {
         plan(&deleted(report(RepartitionPhase::Canceled, 10), 0)).actions,
         [Action::RemoveFinalizer]
     );
-    assert_eq!(plan(&deleted(Known::Silence, 0)).actions, []);
+    assert_eq!(plan(&deleted(OperationLookup::Silence, 0)).actions, []);
     assert_eq!(
-        plan(&deleted(Known::Silence, 10)).actions,
+        plan(&deleted(OperationLookup::Silence, 10)).actions,
         [Action::RemoveFinalizer]
     );
-    let mut orphan = deleted(Known::Silence, 0);
+    let mut orphan = deleted(OperationLookup::Silence, 0);
     orphan.cluster = None;
     assert_eq!(plan(&orphan).actions, [Action::RemoveFinalizer]);
 }
@@ -351,7 +351,7 @@ fn edit(observed: &mut Observed, fields: serde_json::Value) {
 
 fn reported(observed: &mut Observed) -> &mut OperationReport {
     match &mut observed.known {
-        Known::Report(report) => report,
+        OperationLookup::Report(report) => report,
         other => panic!("{other:?}"),
     }
 }
@@ -584,7 +584,7 @@ fn deletion_leaves_no_operation_waiting_for_an_administrator() {
         let mut observed = deleted(fields, phase);
         observed.now += SignedDuration::from_hours(1);
         assert!(matches!(plan(&observed).actions[..], [Action::Cancel { .. }]));
-        observed.known = Known::Silence;
+        observed.known = OperationLookup::Silence;
         assert_eq!(plan(&observed).actions, [], "it outlasts the deadline");
     }
     let cleaning = deleted(json!({"paused": true}), RepartitionPhase::Cleaning);

@@ -193,7 +193,7 @@ impl Authority {
     }
 
     /// Returns whether this CA issued `certificate` for `holder`. If not, it must be reissued.
-    pub fn vouches_for(&self, cluster_id: &str, holder: &Holder, certificate: &str) -> bool {
+    pub fn has_issued(&self, cluster_id: &str, holder: &Holder, certificate: &str) -> bool {
         self.judge(cluster_id, holder, certificate).unwrap_or(false)
     }
 

@@ -18,25 +18,25 @@ fn node(name: &str) -> Holder {
 fn ca_accepts_only_certificates_that_it_issued() -> anyhow::Result<()> {
     let authority = Authority::new("chat-eu", now())?;
     let leaf = authority.issue("chat-eu", &node("chat-0"), now())?;
-    assert!(authority.vouches_for("chat-eu", &node("chat-0"), &leaf.certificate));
+    assert!(authority.has_issued("chat-eu", &node("chat-0"), &leaf.certificate));
     assert!(
-        !authority.vouches_for("chat-eu", &node("chat-1"), &leaf.certificate),
+        !authority.has_issued("chat-eu", &node("chat-1"), &leaf.certificate),
         "another node"
     );
     assert!(
-        !authority.vouches_for("other", &node("chat-0"), &leaf.certificate),
+        !authority.has_issued("other", &node("chat-0"), &leaf.certificate),
         "another cluster"
     );
     assert!(
-        !authority.vouches_for("chat-eu", &Holder::Operator, &leaf.certificate),
+        !authority.has_issued("chat-eu", &Holder::Operator, &leaf.certificate),
         "another role"
     );
     let stranger = Authority::new("chat-eu", now())?;
     assert!(
-        !stranger.vouches_for("chat-eu", &node("chat-0"), &leaf.certificate),
+        !stranger.has_issued("chat-eu", &node("chat-0"), &leaf.certificate),
         "another authority"
     );
-    assert!(!authority.vouches_for("chat-eu", &node("chat-0"), "rubbish"));
+    assert!(!authority.has_issued("chat-eu", &node("chat-0"), "rubbish"));
     Ok(())
 }
 
@@ -45,7 +45,7 @@ fn reloaded_ca_issues_certificates() -> anyhow::Result<()> {
     let made = Authority::new("chat-eu", now())?;
     let stored = Authority::from_pem(made.bundle(), made.key())?;
     let leaf = stored.issue("chat-eu", &Holder::Operator, now())?;
-    assert!(made.vouches_for("chat-eu", &Holder::Operator, &leaf.certificate));
+    assert!(made.has_issued("chat-eu", &Holder::Operator, &leaf.certificate));
     let other = Authority::new("chat-eu", now())?;
     assert!(
         Authority::from_pem(made.bundle(), other.key()).is_err(),

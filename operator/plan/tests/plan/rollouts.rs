@@ -6,7 +6,7 @@ use serde_json::json;
 use tim_crds::{TimRepartition, Time, cluster::ClusterPhase, repartition::RepartitionPhase};
 use tim_plan::{
     observed::RepartitionSummary,
-    repartition::{self, Action, Known, OperationReport},
+    repartition::{self, Action, OperationLookup, OperationReport},
 };
 
 use crate::model::{Model, planned_condition};
@@ -15,7 +15,7 @@ use crate::model::{Model, planned_condition};
 struct World {
     model: Model,
     split: TimRepartition,
-    known: Known,
+    known: OperationLookup,
     /// The nodes' response to a request to start.
     refusal: Option<(String, String)>,
 }
@@ -33,7 +33,7 @@ impl World {
         Self {
             model,
             split,
-            known: Known::Nothing,
+            known: OperationLookup::Nothing,
             refusal: None,
         }
     }
@@ -52,7 +52,7 @@ impl World {
     }
 
     fn report(&mut self, phase: RepartitionPhase, code: Option<&str>) {
-        self.known = Known::Report(Box::new(OperationReport {
+        self.known = OperationLookup::Report(Box::new(OperationReport {
             phase,
             cause: code.map(|code| (code.into(), "details".into())),
             ..OperationReport::default()
@@ -202,7 +202,7 @@ fn split_that_cannot_finish_releases_the_rollout() {
         |world| world.split.metadata.deletion_timestamp = Some(Time(world.model.now)),
         |world| world.report(RepartitionPhase::Cleaning, Some("TIM-R111")),
         // The nodes have lost the operation, so it must start again.
-        |world| world.known = Known::Nothing,
+        |world| world.known = OperationLookup::Nothing,
     ];
     for (index, release) in releases.into_iter().enumerate() {
         let mut world = World::deferred();

@@ -30,7 +30,7 @@ pub(super) async fn run(runtime: &Runtime, data_centers: &DataCenters, peer: Mem
         let mut senders = Vec::new();
         for database in map.databases() {
             let key = [&b"border accounts\0"[..], &[peer.number.0], database.as_bytes()].concat();
-            if runtime.owns(&key) && runtime.databases.trouble_at(database).is_none() {
+            if runtime.owns(&key) && runtime.databases.error_at(database).is_none() {
                 senders.push(Sender {
                     runtime,
                     peer: &peer,

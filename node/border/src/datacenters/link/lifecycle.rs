@@ -10,8 +10,8 @@ use super::{BorderLink, waiting};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, Severity, node as causes};
-use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::datacenters::{Member, Phase, Topology};
+use tim_node_runtime::health::{Component, Effect};
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -165,8 +165,8 @@ impl BorderLink {
                 record.check_identity(&config).map_err(SyncError::Identity)?;
                 let conflict = retirement::adopt(&self.border, &mut record, &config);
                 runtime
-                    .board
-                    .observe(Place::DataCenterMembers, Effect::Told, conflict);
+                    .health
+                    .observe(Component::DataCenterMembers, Effect::Told, conflict);
                 if copies.replace(&record).await {
                     let stored = Copies::read(&runtime.databases)
                         .await
@@ -217,8 +217,8 @@ impl BorderLink {
         let error = loaded.as_ref().err().cloned();
         self.border
             .runtime
-            .board
-            .observe(Place::LinkKey, Effect::Told, error);
+            .health
+            .observe(Component::LinkKey, Effect::Told, error);
         if loaded.is_ok() || previous.is_err() {
             self.tls.store(Arc::new(loaded));
             self.share_tickets();
@@ -235,8 +235,8 @@ impl BorderLink {
         self.data_centers().set_admits_clients(false);
         self.border
             .runtime
-            .board
-            .raise(Place::DataCenter, Effect::NotReady, report);
+            .health
+            .raise(Component::DataCenter, Effect::NotReady, report);
     }
 
     /// As [`Self::refuse_clients`]. Returns how long to wait before the next check.
@@ -254,7 +254,7 @@ impl BorderLink {
         self.data_centers().set_admits_clients(true);
         self.border
             .runtime
-            .board
-            .observe(Place::DataCenter, Effect::Told, problem);
+            .health
+            .observe(Component::DataCenter, Effect::Told, problem);
     }
 }

@@ -16,13 +16,13 @@ pub const BOOTS_MAX: usize = 1_024;
 #[derive(Debug)]
 pub struct Opener {
     cluster_id: String,
-    lives: HashMap<(KeyTag, u64), Life>,
+    lives: HashMap<(KeyTag, u64), BootState>,
     n_opened: u64,
     features: FeatureGate,
 }
 
 #[derive(Debug)]
-struct Life {
+struct BootState {
     key: LessSafeKey,
     window: ReplayWindow,
     last_heard: u64,
@@ -78,7 +78,7 @@ impl Opener {
         let last_heard = self.n_opened;
         self.lives.insert(
             id,
-            Life {
+            BootState {
                 key,
                 window,
                 last_heard,

@@ -50,7 +50,7 @@ impl TrustFilesError {
 
 /// The result of one check of the files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Looked {
+pub struct ReloadOutcome {
     /// Certificate, key or roots were replaced.
     pub material_replaced: bool,
     /// The key ring was replaced.
@@ -105,13 +105,13 @@ impl TrustReloader {
     }
 
     /// Checks the files once, and reloads them if they have changed.
-    pub fn look(&mut self) -> Looked {
+    pub fn look(&mut self) -> ReloadOutcome {
         self.say_expiry();
         let now = fingerprint(&self.files);
         if self.seen.as_ref() == Some(&now) {
-            return Looked::default();
+            return ReloadOutcome::default();
         }
-        let mut looked = Looked::default();
+        let mut looked = ReloadOutcome::default();
         let material = Material::load(&self.files.tls_directory, &self.files.stem, &self.files.identity);
         match material.and_then(|material| self.trust.replace(material)) {
             Ok(()) => looked.material_replaced = true,

@@ -148,18 +148,18 @@ async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
     let mut reloader = TrustReloader::load(files).unwrap();
     let (server, keys) = (reloader.trust(), reloader.keys());
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
-    assert_eq!(reloader.look(), Looked::default(), "nothing has changed");
+    assert_eq!(reloader.look(), ReloadOutcome::default(), "nothing has changed");
 
     std::fs::write(folder.path().join("chat-0.key"), old.issue(NODE_0).key).unwrap();
     std::fs::write(&keyring_file, "nonsense").unwrap();
-    let failed = Looked {
+    let failed = ReloadOutcome {
         failed: true,
-        ..Looked::default()
+        ..ReloadOutcome::default()
     };
     assert_eq!(reloader.look(), failed);
     assert_eq!(
         reloader.look(),
-        Looked::default(),
+        ReloadOutcome::default(),
         "the same failure is reported once"
     );
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));

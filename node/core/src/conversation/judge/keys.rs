@@ -1,6 +1,6 @@
 //! The rules of encrypted conversations: which operations need the key epoch, and which change it.
 
-use super::{Allowed, Judge};
+use super::{Allowed, Decider};
 use crate::conversation::keys::previous_key_epoch;
 use crate::conversation::{
     Grants, KeyOperation, MemberList, Operation, Refusal, Replication, RoomBody, RoomOperation, Standing,
@@ -9,7 +9,7 @@ use crate::conversation::{
 use crate::feature::Feature;
 use crate::id::AccountId;
 
-impl Judge<'_> {
+impl Decider<'_> {
     /// Checks a local operation that is otherwise allowed.
     pub(super) fn check_keys(&self, submission: &Submission) -> Result<(), Refusal> {
         let (operation, epoch) = (submission.operation, self.state.key_epoch);

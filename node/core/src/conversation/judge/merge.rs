@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Allowed, Judge, Target, find};
+use super::{Allowed, Decider, Target, find};
 use crate::conversation::replica::{RoomRequest, Shared};
 use crate::conversation::room::Step;
 use crate::conversation::{
@@ -15,7 +15,7 @@ use crate::conversation::{
 use crate::feature::Feature;
 use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
 
-impl Judge<'_> {
+impl Decider<'_> {
     /// Stores an authorised local operation as an event.
     pub(super) fn originate(
         &mut self,

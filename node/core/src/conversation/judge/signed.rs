@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Judge, find};
+use super::{Decider, find};
 use crate::conversation::{
     ConversationState, EntryKind, EventHeader, EventRef, KnownEntry, Operation, Refusal, Replica, RoomMember,
     Submission, Unsolicited, Verdict,
@@ -21,7 +21,7 @@ pub struct Proposal {
     pub refusal: Option<Refusal>,
 }
 
-impl Judge<'_> {
+impl Decider<'_> {
     /// Returns the state after the earlier submissions of the batch.
     #[must_use]
     pub fn state(&self) -> &ConversationState {

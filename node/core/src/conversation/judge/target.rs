@@ -1,6 +1,6 @@
 //! Operations on a stored message: finding it, checking who may change it, and updating its annotations.
 
-use super::Judge;
+use super::Decider;
 use crate::conversation::{
     Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation,
     Refusal, RoomOperation, Submission,
@@ -16,7 +16,7 @@ pub(super) struct Target {
     pub(super) seq: Seq,
 }
 
-impl Judge<'_> {
+impl Decider<'_> {
     /// Returns the target of a local operation, if it has one. Fails unless the sender may do this to that message.
     pub(super) fn target(&self, submission: &Submission) -> Result<Option<Target>, Refusal> {
         let (operation, sender) = (submission.operation, &submission.sender);

@@ -17,7 +17,7 @@ use crate::mutation::Mutations;
 use crate::submit::{Answer, rebuild};
 
 /// An entry to be handed to delivery.
-struct Told {
+struct CommittedEntry {
     entry: Arc<Entry>,
     session: SessionId,
     moves: Option<RoomMove>,
@@ -62,8 +62,8 @@ fn answer_all(
     decided: Vec<(Queued, Verdict)>,
     (cursors, sets): (&[MemberCursor], &CursorSets),
     effects: &mut Vec<Effect>,
-) -> (Vec<Told>, Vec<Seq>) {
-    let mut entries: Vec<Told> = Vec::new();
+) -> (Vec<CommittedEntry>, Vec<Seq>) {
+    let mut entries: Vec<CommittedEntry> = Vec::new();
     let mut erased = Vec::new();
     for (queued, verdict) in decided {
         let submission = &queued.submission;
@@ -79,7 +79,7 @@ fn answer_all(
                 moves,
                 ..
             } => {
-                entries.push(Told {
+                entries.push(CommittedEntry {
                     entry: entry.clone(),
                     session,
                     moves,
@@ -93,7 +93,7 @@ fn answer_all(
             }
             Verdict::Known(known) => {
                 // The home that stored it may have failed before delivering it.
-                entries.push(Told {
+                entries.push(CommittedEntry {
                     entry: Arc::new(rebuild(submission, &known)),
                     session,
                     moves: None,
@@ -115,14 +115,14 @@ fn answer_all(
 fn tell_room(
     conversation: ConversationId,
     members: &mut Members,
-    entries: Vec<Told>,
+    entries: Vec<CommittedEntry>,
     erased: &[Seq],
     mutations: Mutations,
     effects: &mut Vec<Effect>,
 ) {
     let mut groups: Vec<Committed> = Vec::new();
     for told in entries {
-        let Told {
+        let CommittedEntry {
             entry,
             session,
             moves,

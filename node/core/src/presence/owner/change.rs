@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{AccountId, NodeName, SessionId};
-use crate::placement::{self, AccountPlace};
+use crate::placement::{self, AccountHash};
 use crate::presence::owner::{Outgoing, Owner};
 use crate::presence::{OwnerEffect, Registration, Replication};
 use crate::time::Moment;
@@ -73,13 +73,13 @@ impl Owner {
 
     /// Returns whether an account key has more entries, live or not, than the lower device limit. This is rare, and
     /// only such accounts are checked for evictions at each heartbeat.
-    pub(super) fn is_crowded(&self, place: AccountPlace) -> bool {
+    pub(super) fn is_crowded(&self, place: AccountHash) -> bool {
         let limits = self.config.devices;
         limits
             .is_some_and(|limits| self.accounts_at(place).count() > limits.per_account.min(limits.per_class))
     }
 
-    fn accounts_at(&self, place: AccountPlace) -> impl Iterator<Item = &AccountId> {
+    fn accounts_at(&self, place: AccountHash) -> impl Iterator<Item = &AccountId> {
         let shard = self.shards.get(&place.shard());
         shard.into_iter().flat_map(move |shard| shard.accounts_at(place))
     }

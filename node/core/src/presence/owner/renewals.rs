@@ -7,13 +7,13 @@
 use std::collections::HashMap;
 
 use crate::id::SessionId;
-use crate::placement::AccountPlace;
+use crate::placement::AccountHash;
 use crate::time::Moment;
 
 #[derive(Debug)]
 struct Renewal {
     /// The key of the entry's account.
-    place: AccountPlace,
+    place: AccountHash,
     at: Moment,
 }
 
@@ -34,7 +34,7 @@ impl Renewals {
     }
 
     /// Adds or refreshes a session whose node was last heard from at `at`.
-    pub(super) fn insert(&mut self, session: SessionId, place: AccountPlace, at: Moment) {
+    pub(super) fn insert(&mut self, session: SessionId, place: AccountHash, at: Moment) {
         let renewal = self.sessions.entry(session).or_insert(Renewal { place, at });
         renewal.at = renewal.at.max(at);
     }
@@ -44,7 +44,7 @@ impl Renewals {
     }
 
     /// Renews a session and returns its account's key, or `None` if it is missing or has expired.
-    pub(super) fn renew(&mut self, now: Moment, session: SessionId) -> Option<AccountPlace> {
+    pub(super) fn renew(&mut self, now: Moment, session: SessionId) -> Option<AccountHash> {
         let renewal = self.sessions.get_mut(&session)?;
         if now.since_ms(renewal.at) >= self.expiry_ms {
             return None;
@@ -66,7 +66,7 @@ impl Renewals {
 
     /// Removes and returns the expired sessions with their accounts' keys. They are sorted by ID, so that a simulated
     /// run does not depend on the hash table's order.
-    pub(super) fn take_expired(&mut self, now: Moment) -> Vec<(SessionId, AccountPlace)> {
+    pub(super) fn take_expired(&mut self, now: Moment) -> Vec<(SessionId, AccountHash)> {
         let expiry_ms = self.expiry_ms;
         let expired = self
             .sessions

@@ -70,13 +70,13 @@ const PASSED_OVER_MAX: usize = 64;
 /// The session's stored submissions whose echoes have not been written. Each gets an echo, whatever happens to its
 /// entry.
 #[derive(Debug, Default)]
-pub(super) struct Owed {
+pub(super) struct PendingEchoes {
     waiting: Vec<(ConversationId, Arc<Entry>)>,
     /// Own entries that were skipped because they were already erased, possibly before the home's response arrived.
     passed_over: Vec<(ConversationId, Seq)>,
 }
 
-impl Owed {
+impl PendingEchoes {
     /// Returns whether the client is waiting for an entry's echo.
     pub(super) fn waits_for(&self, conversation: ConversationId, seq: Seq) -> bool {
         let mut waiting = self.waiting.iter();

@@ -4,7 +4,7 @@ use super::{big_data, extension, message};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use bytes::Bytes;
-use tim_core::rate::TooFast;
+use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
 use tim_wire::extension::COMMAND as EXTENSION;
@@ -94,7 +94,7 @@ fn no_room(connection: &Connection, frame: &ClientFrame, whole: &Bytes) -> Optio
     (!has_room).then(|| message::no_room(&connection.edge))
 }
 
-fn too_fast(connection: &mut Connection) -> Option<(TooFast, Refusal)> {
+fn too_fast(connection: &mut Connection) -> Option<(RateLimited, Refusal)> {
     let live = connection.live.as_mut()?;
     let mut account = live.account_meter.lock();
     let now = clock::now();

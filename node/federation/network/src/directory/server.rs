@@ -13,7 +13,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_config::FederationAdvertise;
 use tim_directory::{Access, Config, Directory, Mode, Multiaddr};
 use tim_federation::{ClusterId, Ed25519};
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tokio::time::{Instant, sleep};
 
 const RESTART_BACKOFF: Duration = Duration::from_secs(2);
@@ -44,7 +44,9 @@ impl Network {
         let run = async {
             while self.is_elected() {
                 if let Err(report) = self.run_directory().boxed().await {
-                    self.runtime.board.raise(Place::Federation, Effect::Told, report);
+                    self.runtime
+                        .health
+                        .raise(Component::Federation, Effect::Told, report);
                     sleep(RESTART_BACKOFF).await;
                 }
             }
@@ -55,7 +57,7 @@ impl Network {
             () = self.count_hosted() => {}
         }
         self.directory.is_serving.store(false, Ordering::Relaxed);
-        self.runtime.board.clear(&Place::Federation);
+        self.runtime.health.clear(&Component::Federation);
         let mut figures = self.figures.lock();
         (figures.hosted, figures.scanned) = (0, None);
     }
@@ -185,8 +187,8 @@ impl Network {
             };
             backoff = BACKOFF_MAX.min(backoff * 2);
             self.runtime
-                .board
-                .observe(Place::Federation, Effect::Told, problem);
+                .health
+                .observe(Component::Federation, Effect::Told, problem);
 
             sleep(BACKOFF_MIN).await;
             let has_changed = |now: &tim_directory::Status| now.peers != seen.peers || now.is_listener_closed;

@@ -148,7 +148,7 @@ pub async fn run(accounts: Arc<Accounts>) {
 async fn poll(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Option<u64> {
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
-        if accounts.runtime.databases.trouble_at(&name).is_some() {
+        if accounts.runtime.databases.error_at(&name).is_some() {
             continue;
         }
         match accounts.runtime.databases.deletions(&name).await {

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::JsonWebTokens;
-use tim_node_runtime::board::{Board, Effect, Place};
 use tim_node_runtime::clock;
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
 
 /// Timeout for fetching the issuer's keys.
@@ -39,18 +39,18 @@ pub(crate) struct Tokens {
     /// One task fetches the keys at a time, and the others wait for its result.
     reading: tokio::sync::Mutex<()>,
     outgoing: Outgoing,
-    board: Arc<Board>,
+    health: Arc<HealthRegistry>,
 }
 
 impl Tokens {
     /// Returns `None` if no issuer is configured.
-    pub(crate) fn new(config: &JsonWebTokens, board: Arc<Board>) -> Option<Self> {
+    pub(crate) fn new(config: &JsonWebTokens, health: Arc<HealthRegistry>) -> Option<Self> {
         (!config.issuer.is_empty()).then(|| Self {
             store: Mutex::new(Store::new(config)),
             reading: tokio::sync::Mutex::default(),
             outgoing: Outgoing::new(KEYS_TIMEOUT),
             config: config.clone(),
-            board,
+            health,
         })
     }
 
@@ -89,12 +89,12 @@ impl Tokens {
         let now = clock::now();
         match read {
             Ok(keys) => {
-                self.board.clear(&Place::Issuer);
+                self.health.clear(&Component::Issuer);
                 self.store.lock().read(keys, now);
             }
             Err(reason) => {
                 let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason);
-                self.board.raise(Place::Issuer, Effect::Told, report);
+                self.health.raise(Component::Issuer, Effect::Told, report);
                 self.store.lock().failed(now);
             }
         }

@@ -68,7 +68,10 @@ async fn align_within(
     if wanted.is_empty() {
         return Ok(false);
     }
-    if let Some(report) = runtime.databases.trouble_of(&placement::room_conversation(room)) {
+    if let Some(report) = runtime
+        .databases
+        .write_error_of(&placement::room_conversation(room))
+    {
         return Err(report.into());
     }
     let found = runtime.databases.rooms(std::slice::from_ref(room)).await;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
 use tim_core::id::AccountId;
-use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::log_limit::LogLimit;
 use tim_store::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 use tokio::sync::Semaphore;
@@ -40,7 +40,7 @@ pub struct Directory {
     places: Semaphore,
     backoff_until: Mutex<Option<Instant>>,
     pub(super) too_large: Mutex<Option<TooLarge>>,
-    pub(super) board: Arc<Board>,
+    pub(super) health: Arc<HealthRegistry>,
     unusable: LogLimit,
 }
 
@@ -65,13 +65,13 @@ fn unavailable() -> Error {
 }
 
 impl Directory {
-    pub(super) fn new(config: &UserDatabase, board: Arc<Board>) -> Self {
+    pub(super) fn new(config: &UserDatabase, health: Arc<HealthRegistry>) -> Self {
         Self {
             open: Mutex::default(),
             places: Semaphore::new(config.requests_max as usize),
             backoff_until: Mutex::default(),
             too_large: Mutex::default(),
-            board,
+            health,
             unusable: LogLimit::default(),
             config: config.clone(),
         }
@@ -301,7 +301,7 @@ impl Directory {
         let pool = self.pool().map_err(|reason| self.failed(&reason))?;
         match pool.rows(text, parameters, columns).await {
             Ok(rows) => {
-                self.board.clear(&Place::UserDatabase);
+                self.health.clear(&Component::UserDatabase);
                 self.answered((key, parameters));
                 Ok(Some(rows))
             }
@@ -345,7 +345,7 @@ impl Directory {
             &causes::USER_DATABASE_FAILS,
             format!("accounts.database: {reason}"),
         );
-        self.board.raise(Place::UserDatabase, Effect::Told, report);
+        self.health.raise(Component::UserDatabase, Effect::Told, report);
         unavailable()
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::health::{Component, Effect};
 use tim_store::ForeignValue;
 use tokio::time::Instant;
 
@@ -96,7 +96,7 @@ impl Directory {
         });
         let refusal = Error::Unavailable(&causes::USER_DATABASE_FAILS, observed.clone());
         let report = Report::new(&causes::USER_DATABASE_FAILS, observed).with_remedy(remedy);
-        self.board.raise(Place::UserAnswer, Effect::Told, report);
+        self.health.raise(Component::UserAnswer, Effect::Told, report);
         refusal
     }
 
@@ -113,7 +113,7 @@ impl Directory {
         let is_over = |last: &TooLarge| (last.key == key && last.about == about) || last.at.elapsed() > SHOWN;
         if last.as_ref().is_some_and(is_over) {
             *last = None;
-            self.board.clear(&Place::UserAnswer);
+            self.health.clear(&Component::UserAnswer);
         }
     }
 }

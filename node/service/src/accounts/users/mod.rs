@@ -21,12 +21,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_config::NodeConfig;
-use tim_core::conversation::may_send_as_vouched;
+use tim_core::conversation::may_send_preauthorised;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
-use tim_node_runtime::board::Board;
 use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::health::HealthRegistry;
 use tim_store::{Account, Created};
 use tim_wire::TimAuth;
 
@@ -66,7 +66,7 @@ pub(super) enum Found {
 }
 
 impl Users {
-    pub(super) fn new(config: &NodeConfig, board: &Arc<Board>) -> Self {
+    pub(super) fn new(config: &NodeConfig, health: &Arc<HealthRegistry>) -> Self {
         match config.accounts.users {
             tim_config::Users::Own => {
                 let strangers_may_write = config.accounts.strangers_may_write;
@@ -81,7 +81,7 @@ impl Users {
             tim_config::Users::Database => {
                 let database = &config.accounts.database;
                 let kept = Duration::from_millis(database.remembered_millis);
-                let directory = Directory::new(database, Arc::clone(board));
+                let directory = Directory::new(database, Arc::clone(health));
                 let rooms = KnownRooms::kept(kept);
                 Self::Database(Box::new(directory), Permissions::kept(kept), rooms)
             }
@@ -209,7 +209,7 @@ async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> R
         .databases
         .conversation_state(&conversation)
         .await?;
-    may_send_as_vouched(&state, from, to).map_err(Error::Rule)
+    may_send_preauthorised(&state, from, to).map_err(Error::Rule)
 }
 
 impl Accounts {

@@ -31,8 +31,8 @@ pub(crate) async fn hand_over(database: &Database, pair: &Pair) {
         database.count_waiting_events(RECIPIENTS[0], 10).await.unwrap(),
         11
     );
-    let held = database.held_for_online(None, 20).await.unwrap();
-    let more = database.held_for_online(held.last(), 20).await.unwrap();
+    let held = database.reported_online(None, 20).await.unwrap();
+    let more = database.reported_online(held.last(), 20).await.unwrap();
     assert_eq!((held.len(), more.len()), (20, 20));
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn look_through(database: &Database) {
     database.sweep_expired(1).await.unwrap();
     let query = BlockQuery {
         now_ms: 1,
-        said_after_ms: 0,
+        set_after_ms: 0,
         after: None,
     };
     assert!(!database.list_blocks(query).await.unwrap().0.is_empty());
@@ -53,6 +53,6 @@ pub(crate) async fn hand_over_a_half(fresh: &Fresh, database: &Database) {
     let mut raw = Raw::open(fresh).await;
     raw.run(&format!("UPDATE tim_fence SET to_slot = {half}")).await;
     let events = database.waiting_events(RECIPIENTS[0], 20).await.unwrap();
-    let held = database.held_for_online(events.last(), 20).await.unwrap();
+    let held = database.reported_online(events.last(), 20).await.unwrap();
     assert_eq!((events.len(), held.len()), (20, 20));
 }

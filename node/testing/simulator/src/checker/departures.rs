@@ -13,7 +13,7 @@ const REGISTERED_WITHIN: u64 = 3 * SECOND;
 
 /// The times at which each account was reported as offline.
 #[derive(Debug, Default)]
-pub(super) struct Told(BTreeMap<usize, Vec<u64>>);
+pub(super) struct OfflineReports(BTreeMap<usize, Vec<u64>>);
 
 impl Checker {
     /// Records that an account was reported as offline, and checks that it has no session.

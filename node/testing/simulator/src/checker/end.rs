@@ -15,7 +15,7 @@ const LONGEST_WAIT: u64 = 90 * SECOND;
 const NORMAL_WAIT: u64 = 10 * SECOND;
 
 /// Time after the last fault before [`NORMAL_WAIT`] applies.
-const CONVALESCENCE: u64 = 15 * SECOND;
+const RECOVERY_TIME: u64 = 15 * SECOND;
 
 impl Checker {
     pub(crate) fn finish(&mut self, end: u64) {
@@ -186,7 +186,7 @@ impl Checker {
     fn is_too_long(&self, from: u64, wait: u64) -> bool {
         let quiet = self
             .trouble
-            .is_quiet(from.saturating_sub(CONVALESCENCE), from + NORMAL_WAIT);
+            .is_quiet(from.saturating_sub(RECOVERY_TIME), from + NORMAL_WAIT);
         let waited = wait - self.trouble.within(from, from + wait);
         waited > LONGEST_WAIT || (quiet && wait > NORMAL_WAIT)
     }
@@ -197,6 +197,6 @@ impl Checker {
 fn was_there(sessions: &[&SessionHistory], at: u64, end: u64) -> bool {
     sessions.iter().any(|session| {
         let until = session.until.unwrap_or(end);
-        session.confirms && session.from + CONVALESCENCE < at && at + LONGEST_WAIT < until
+        session.confirms && session.from + RECOVERY_TIME < at && at + LONGEST_WAIT < until
     })
 }

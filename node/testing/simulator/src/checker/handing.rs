@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use tim_core::conversation::EntryKind;
 
-use crate::checker::{Checker, Conversation, Handed, SessionHistory, StoredEntry, Tag, Truth};
+use crate::checker::{Checker, CommittedEntry, Conversation, Delivery, SessionHistory, StoredEntry, Tag};
 use crate::event::Member;
 use crate::options::SECOND;
 
 /// Longest time for which a home that has not seen an erasure may still look up the message's recipient.
 const UNDER_WAY: u64 = 20 * SECOND;
 
-impl Truth {
+impl CommittedEntry {
     /// Returns whether the entry must be delivered to a device class. Its own entries need not be, except in rooms.
     pub(super) fn needs(&self, member: Member) -> bool {
         self.of_room.is_some() || self.sender != member.account || self.said_by != Some(member)
@@ -116,7 +116,7 @@ impl SessionHistory {
     /// Returns whether this session's own confirmation of an entry was durable when the entry was sent. A confirmation
     /// by another device of the class does not count, because this session's response may still be queued behind a
     /// stalled database operation.
-    fn has_saved(&self, handed: &Handed) -> bool {
+    fn has_saved(&self, handed: &Delivery) -> bool {
         let saved = self.saved.get(&handed.conversation);
         saved.is_some_and(|moves| {
             moves
@@ -127,7 +127,7 @@ impl SessionHistory {
 }
 
 /// A former member of a room may still revoke its own message, and gets the echo.
-fn is_for_account(entry: &Truth, member: Member) -> bool {
+fn is_for_account(entry: &CommittedEntry, member: Member) -> bool {
     let is_echo = entry.kind == EntryKind::RoomRevoke && entry.said_by == Some(member);
     is_echo
         || entry
@@ -137,13 +137,13 @@ fn is_for_account(entry: &Truth, member: Member) -> bool {
 }
 
 impl Checker {
-    pub(crate) fn handed(&mut self, now: u64, handed: &Handed) {
+    pub(crate) fn handed(&mut self, now: u64, handed: &Delivery) {
         self.delivered += 1;
         // The echo of an erased message may reach its sender late, so its order is not checked.
         let late_answer = handed.own && self.is_erased(handed);
         let wrong = self.wrong_entry(handed);
         if let Some(what) = wrong.or_else(|| (!late_answer).then(|| self.wrong_place(handed)).flatten()) {
-            let Handed {
+            let Delivery {
                 conversation,
                 seq,
                 tag,
@@ -175,7 +175,7 @@ impl Checker {
         }
     }
 
-    fn is_erased(&self, handed: &Handed) -> bool {
+    fn is_erased(&self, handed: &Delivery) -> bool {
         let entries = self
             .conversations
             .get(&handed.conversation)
@@ -187,7 +187,7 @@ impl Checker {
 
     /// Returns an error unless the delivery matches the entry stored at its sequence number, even if that has been
     /// erased since.
-    fn wrong_entry(&self, handed: &Handed) -> Option<String> {
+    fn wrong_entry(&self, handed: &Delivery) -> Option<String> {
         let conversation = self.conversations.get(&handed.conversation)?;
         match conversation.entries.get(handed.seq as usize - 1) {
             None => Some("it is not durable".to_owned()),
@@ -207,7 +207,7 @@ impl Checker {
         }
     }
 
-    fn wrong_place(&self, handed: &Handed) -> Option<String> {
+    fn wrong_place(&self, handed: &Delivery) -> Option<String> {
         let conversation = self.conversations.get(&handed.conversation)?;
         let session = self
             .by_id

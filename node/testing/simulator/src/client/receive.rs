@@ -6,8 +6,8 @@ use tim_core::id::{ConversationId, Seq, SessionId};
 
 use std::sync::Arc;
 
-use crate::checker::Handed;
-use crate::client::{Line, Manners, SEEN_MAX, Seen};
+use crate::checker::Delivery;
+use crate::client::{ConfirmBehaviour, Line, SEEN_MAX, Seen};
 use crate::event::{ClientAction, ClientFrame, ClientIndex, NodeFrame};
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
@@ -144,7 +144,7 @@ impl World {
             let room = self.rooms.iter().position(|room| *room == conversation);
             self.keep_in_mind(client, (member.account, room), entry.seq, own);
         }
-        let handed = Handed {
+        let handed = Delivery {
             session: self.clients[client].session,
             member,
             conversation,
@@ -173,9 +173,9 @@ impl World {
 
     fn confirm(&mut self, client: ClientIndex, sync_id: u32, entries: Vec<(ConversationId, Seq)>) {
         let confirms = match self.clients[client].manners {
-            Manners::Good | Manners::Slow => true,
-            Manners::Careless => self.chance(0.6),
-            Manners::Mute => false,
+            ConfirmBehaviour::Good | ConfirmBehaviour::Slow => true,
+            ConfirmBehaviour::Careless => self.chance(0.6),
+            ConfirmBehaviour::Mute => false,
         };
         if confirms {
             let after = self.between(0, 50 * MILLISECOND);

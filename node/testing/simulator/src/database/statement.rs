@@ -7,12 +7,12 @@ use tim_core::placement;
 use tim_core::session::Position;
 
 use crate::database::fence::Key;
-use crate::event::{Asker, DatabaseIndex, DatabaseReply, Event, Fetched, Listed, Member, Statement};
+use crate::event::{DatabaseIndex, DatabaseReply, Event, Fetched, Listed, Member, Requester, Statement};
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
 
 impl World {
-    pub(crate) fn execute(&mut self, database: DatabaseIndex, asker: Asker, statement: Statement) {
+    pub(crate) fn execute(&mut self, database: DatabaseIndex, asker: Requester, statement: Statement) {
         if self.nodes[asker.node].boot != asker.boot {
             return;
         }
@@ -69,7 +69,7 @@ impl World {
         }
     }
 
-    pub(super) fn answer(&mut self, asker: Asker, reply: DatabaseReply, after: u64) {
+    pub(super) fn answer(&mut self, asker: Requester, reply: DatabaseReply, after: u64) {
         self.later(
             after,
             Event::Reply {

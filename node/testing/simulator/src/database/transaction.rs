@@ -12,7 +12,7 @@ use tim_core::id::{ContentHash, ConversationId, Seq};
 use crate::checker::StoredEntry;
 use crate::database::Waiting;
 use crate::database::fence::Key;
-use crate::event::{Asker, DatabaseEvent, DatabaseIndex, DatabaseReply, Event};
+use crate::event::{DatabaseEvent, DatabaseIndex, DatabaseReply, Event, Requester};
 use crate::node::Status;
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
@@ -47,7 +47,7 @@ impl Write {
 }
 
 pub(crate) struct Transaction {
-    asker: Asker,
+    asker: Requester,
     request: RequestId,
     conversations: Vec<ConversationId>,
     writes: Vec<Write>,
@@ -60,7 +60,7 @@ impl World {
     pub(crate) fn begin(
         &mut self,
         database: DatabaseIndex,
-        asker: Asker,
+        asker: Requester,
         request: RequestId,
         batches: Vec<ConversationBatch>,
     ) {
@@ -97,7 +97,7 @@ impl World {
     fn decide(
         &mut self,
         database: DatabaseIndex,
-        asker: Asker,
+        asker: Requester,
         request: RequestId,
         batches: Vec<ConversationBatch>,
     ) {
@@ -162,7 +162,7 @@ impl World {
     fn hold(
         &mut self,
         database: DatabaseIndex,
-        (asker, request): (Asker, RequestId),
+        (asker, request): (Requester, RequestId),
         conversations: Vec<ConversationId>,
         writes: Vec<Write>,
         outcomes: Vec<ConversationOutcome>,
@@ -342,7 +342,7 @@ impl World {
         }
     }
 
-    fn answer_batch(&mut self, asker: Asker, request: RequestId, result: BatchResult, after: u64) {
+    fn answer_batch(&mut self, asker: Requester, request: RequestId, result: BatchResult, after: u64) {
         let reply = DatabaseReply::Batch { request, result };
         let after = after + self.between(100, 800);
         self.answer(asker, reply, after);

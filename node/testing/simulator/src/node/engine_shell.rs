@@ -7,7 +7,7 @@ use tim_core::session;
 use tim_core::submit::Outcome;
 use tim_core::time::Moment;
 
-use crate::event::{Asker, ClientAction, DatabaseEvent, Event, NodeFrame, NodeIndex, Statement};
+use crate::event::{ClientAction, DatabaseEvent, Event, NodeFrame, NodeIndex, Requester, Statement};
 use crate::options::{MILLISECOND, Mutation};
 use crate::world::World;
 
@@ -104,7 +104,7 @@ impl World {
             }
             Effect::RunBatch(request, database, batches) => {
                 let (database, boot) = (self.database_index(&database), self.nodes[node].boot);
-                let asker = Asker { node, boot };
+                let asker = Requester { node, boot };
                 let event = DatabaseEvent::Begin {
                     asker,
                     request,

@@ -3,7 +3,7 @@
 use tim_core::id::SessionId;
 use tim_core::session;
 
-use crate::client::Manners;
+use crate::client::ConfirmBehaviour;
 use crate::event::{Event, NodeFrame, NodeIndex};
 use crate::node::Unwritten;
 use crate::options::SECOND;
@@ -16,7 +16,7 @@ impl World {
             return;
         };
         let client = held.client;
-        let is_slow = self.clients[client].manners == Manners::Slow;
+        let is_slow = self.clients[client].manners == ConfirmBehaviour::Slow;
         let after = match is_slow {
             true => self.between(SECOND, 4 * SECOND),
             false => self.between(200, 15_000),

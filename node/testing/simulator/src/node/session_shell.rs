@@ -13,7 +13,8 @@ use tim_core::session::{self, Effect, Session};
 use std::collections::VecDeque;
 
 use crate::event::{
-    ClientFrame, ClientIndex, DatabaseReply, Event, Listed, Member, NodeFrame, NodeIndex, Said, Statement,
+    ClientFrame, ClientIndex, ClientSubmission, DatabaseReply, Event, Listed, Member, NodeFrame, NodeIndex,
+    Statement,
 };
 use crate::node::{NodeSession, Search};
 use crate::options::Mutation;
@@ -144,7 +145,7 @@ impl World {
         }
     }
 
-    fn submit(&mut self, node: NodeIndex, session: SessionId, said: Said) {
+    fn submit(&mut self, node: NodeIndex, session: SessionId, said: ClientSubmission) {
         let Some(held) = self.nodes[node].sessions.get(&session) else {
             return;
         };

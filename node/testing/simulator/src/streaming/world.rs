@@ -32,7 +32,7 @@ const RECOVERY: u64 = 2 * SECOND;
 const ENOUGH: usize = 5;
 
 #[derive(Debug)]
-enum Happening {
+enum SimulationEvent {
     /// A message arrives. `life` is the boot of the sender.
     Arrive {
         from: usize,
@@ -77,7 +77,7 @@ pub(super) struct World {
     options: Options,
     now: u64,
     random: ChaCha8Rng,
-    queue: Queue<Happening>,
+    queue: Queue<SimulationEvent>,
     trace: Trace,
     nodes: Vec<Node>,
     /// Arrival time of the last message on each link, which keeps the link in order.
@@ -154,11 +154,11 @@ impl World {
 
     pub(super) fn run(mut self) -> Report {
         self.tell_views();
-        self.later(TICK, Happening::Tick);
+        self.later(TICK, SimulationEvent::Tick);
         for pusher in 0..PUSHERS {
-            self.later(SECOND, Happening::Push { pusher });
+            self.later(SECOND, SimulationEvent::Push { pusher });
         }
-        self.later(FAULTS_BEGIN, Happening::Fault);
+        self.later(FAULTS_BEGIN, SimulationEvent::Fault);
         while let Some((at, happening)) = self.queue.pop() {
             if at > self.options.end() || self.checker.violations.len() >= ENOUGH {
                 break;
@@ -181,9 +181,9 @@ impl World {
         }
     }
 
-    fn happen(&mut self, happening: Happening) {
+    fn happen(&mut self, happening: SimulationEvent) {
         // A stopped node handles these later, in order.
-        if let Happening::Arrive { to: at, .. } | Happening::See { at, .. } = &happening {
+        if let SimulationEvent::Arrive { to: at, .. } | SimulationEvent::See { at, .. } = &happening {
             let until = self.nodes[*at].stopped_until;
             if until > self.now {
                 return self.queue.push(until, happening);
@@ -192,24 +192,24 @@ impl World {
         self.trace.note(&[self.now, self.checker.frames]);
         self.trace.line(self.now, || format!("{happening:?}"));
         match happening {
-            Happening::Arrive {
+            SimulationEvent::Arrive {
                 from,
                 life,
                 to,
                 message,
             } => self.arrive((from, life), to, message),
-            Happening::Unreached { at, life, node } => {
+            SimulationEvent::Unreached { at, life, node } => {
                 if self.nodes[at].life == life
                     && let Some(node) = name(node)
                 {
                     self.event(at, Event::Unreached(node));
                 }
             }
-            Happening::See { at, view } => self.event(at, Event::ViewChanged(view)),
-            Happening::Tick => self.tick(),
-            Happening::Push { pusher } => self.push(pusher),
-            Happening::Fault => self.fault(),
-            Happening::Restart { node } => {
+            SimulationEvent::See { at, view } => self.event(at, Event::ViewChanged(view)),
+            SimulationEvent::Tick => self.tick(),
+            SimulationEvent::Push { pusher } => self.push(pusher),
+            SimulationEvent::Fault => self.fault(),
+            SimulationEvent::Restart { node } => {
                 let life = self.nodes[node].life + 1;
                 if let Some(fresh) = self.fresh(node, life) {
                     self.nodes[node] = fresh;
@@ -224,7 +224,7 @@ impl World {
             .cut
             .is_some_and(|(one, other, until)| (one, other) == (from, to) && until > self.now);
         if lost || !self.nodes[to].alive {
-            let unreached = Happening::Unreached {
+            let unreached = SimulationEvent::Unreached {
                 at: from,
                 life,
                 node: to,
@@ -256,7 +256,7 @@ impl World {
                 let last = self.last.entry((at, to)).or_default();
                 let due = (self.now + latency).max(*last + 1);
                 *last = due;
-                let arrive = Happening::Arrive {
+                let arrive = SimulationEvent::Arrive {
                     from: at,
                     life: self.nodes[at].life,
                     to,
@@ -304,7 +304,7 @@ impl World {
 
     /// Fires timers, sends or retries requests, and checks for gaps.
     fn tick(&mut self) {
-        self.later(TICK, Happening::Tick);
+        self.later(TICK, SimulationEvent::Tick);
         for at in 0..NODES {
             if self.nodes[at].alive && self.nodes[at].stopped_until <= self.now {
                 self.event(at, Event::Timer);
@@ -353,7 +353,7 @@ impl World {
     }
 
     fn push(&mut self, pusher: usize) {
-        self.later(FRAME_INTERVAL, Happening::Push { pusher });
+        self.later(FRAME_INTERVAL, SimulationEvent::Push { pusher });
         let node = &self.nodes[pusher];
         let Some(account) = account(pusher) else { return };
         if !node.alive || node.stopped_until > self.now || !self.granted {
@@ -382,7 +382,7 @@ impl World {
             return;
         }
         let next = self.random.random_range(12 * SECOND..20 * SECOND);
-        self.later(next, Happening::Fault);
+        self.later(next, SimulationEvent::Fault);
         self.faults += 1;
         let node = self.random.random_range(0..NODES);
         match self.random.random_range(0..3) {
@@ -390,7 +390,7 @@ impl World {
                 self.nodes[node].alive = false;
                 self.tell_views();
                 let down = self.random.random_range(2 * SECOND..6 * SECOND);
-                self.later(down, Happening::Restart { node });
+                self.later(down, SimulationEvent::Restart { node });
             }
             1 => {
                 let until = self.now + self.random.random_range(100 * MILLISECOND..5 * SECOND);
@@ -424,11 +424,11 @@ impl World {
                 self.random.random_range(100 * MILLISECOND..1_500 * MILLISECOND)
             };
             let view = Arc::clone(&view);
-            self.later(wait, Happening::See { at, view });
+            self.later(wait, SimulationEvent::See { at, view });
         }
     }
 
-    fn later(&mut self, after: u64, happening: Happening) {
+    fn later(&mut self, after: u64, happening: SimulationEvent) {
         self.queue.push(self.now + after, happening);
     }
 

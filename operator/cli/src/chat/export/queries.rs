@@ -1,7 +1,7 @@
 //! Runs the requests of commands 41 and 42, whose responses are events without a request ID.
 
 use crate::failure::{Failure, Outcome};
-use crate::terminal::of_others;
+use crate::terminal::sanitize;
 use std::fmt::Display;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -12,7 +12,7 @@ use tim_client::{Client, Event, Events, SendError};
 const RESPONSE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn failed(cause: impl Display) -> Failure {
-    Failure::new(&command_line::EXPORT_FAILED, of_others(&cause.to_string()))
+    Failure::new(&command_line::EXPORT_FAILED, sanitize(&cause.to_string()))
 }
 
 pub(super) struct Queries {

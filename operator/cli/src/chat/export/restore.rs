@@ -6,12 +6,12 @@ use super::{archive, file};
 use crate::arguments::{Global, ImportArguments};
 use crate::chat::keys::{self, DEVICE_NAME, KeyFiles};
 use crate::chat::opening::{self, Purpose};
-use crate::chat::people::People;
+use crate::chat::people::NameResolver;
 use crate::chat::place;
 use crate::exit::Exit;
 use crate::failure::Outcome;
 use crate::quantity::count;
-use crate::terminal::{Terminal, of_others};
+use crate::terminal::{Terminal, sanitize};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
     let (path, name) = (&arguments.file, &arguments.login.account);
     let (header, contents) = scan(path)?;
     for (reason, records) in &contents.skipped {
-        terminal.message(of_others(&format!(
+        terminal.message(sanitize(&format!(
             "Warning: skipping {reason} ({records} in the file)."
         )));
     }
@@ -99,7 +99,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
         queries.responses(client.change_profile(profile).await).await?;
         terminal.result("Restored the profile.");
     }
-    let people = People::seen_from(&place, name, client.node());
+    let people = NameResolver::seen_from(&place, name, client.node());
     for contact in &contents.contacts {
         let found = match &encryption {
             Some(encryption) => Box::pin(find(encryption, &people, contact)).await?,
@@ -107,7 +107,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
         };
         let outcome = restore_contact(&mut queries, contact, found.as_deref()).await?;
         let name = contact.name.as_ref().unwrap_or(&contact.account);
-        terminal.result(of_others(&format!("{name}: {outcome}")));
+        terminal.result(sanitize(&format!("{name}: {outcome}")));
     }
     let messages = count(archive::store(&place.account_directory(name), path, &header)?);
     terminal.result(format!(
@@ -190,7 +190,11 @@ fn recovery_key(files: &KeyFiles, is_named: bool, identity: &Identity) -> Outcom
 }
 
 /// Returns the account on this server that has the contact's fingerprint: the one with the same ID, or the same name.
-async fn find(encryption: &Encryption, people: &People<'_>, contact: &Contact) -> Outcome<Option<String>> {
+async fn find(
+    encryption: &Encryption,
+    people: &NameResolver<'_>,
+    contact: &Contact,
+) -> Outcome<Option<String>> {
     let Some(fingerprint) = &contact.fingerprint else {
         return Ok(None);
     };

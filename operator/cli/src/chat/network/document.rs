@@ -5,7 +5,7 @@ use crate::arguments::Global;
 use crate::exit::Exit;
 use crate::failure::Outcome;
 use crate::output::{OutputFormat, write_document};
-use crate::terminal::{Terminal, of_others};
+use crate::terminal::{Terminal, sanitize};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tim_client::network::{Cluster, Network, display_address};
@@ -88,7 +88,7 @@ impl NetworkDocument {
         match format {
             OutputFormat::Json | OutputFormat::Yaml => write_document(terminal, format, self)?,
             OutputFormat::Name => terminal.result(&self.address),
-            OutputFormat::Table | OutputFormat::Wide => terminal.result(of_others(text)),
+            OutputFormat::Table | OutputFormat::Wide => terminal.result(sanitize(text)),
         }
         Ok(Exit::Done)
     }

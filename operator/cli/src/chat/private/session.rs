@@ -6,7 +6,7 @@ use super::screen::{self, Transcript};
 use crate::chat::ended;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
-use crate::terminal::{Colour, Painted, Terminal, of_others};
+use crate::terminal::{Colour, Painted, Terminal, sanitize};
 use std::collections::HashMap;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -377,11 +377,11 @@ impl<'a> Session<'a> {
     }
 
     fn print(&self, (line, remark): &(String, String)) {
-        let remark = Painted::new(of_others(remark), Colour::Quiet);
-        self.terminal.result(format!("{}{remark}", of_others(line)));
+        let remark = Painted::new(sanitize(remark), Colour::Quiet);
+        self.terminal.result(format!("{}{remark}", sanitize(line)));
     }
 
     fn note(&self, text: &str) {
-        self.terminal.message(format!("· {}", of_others(text)));
+        self.terminal.message(format!("· {}", sanitize(text)));
     }
 }

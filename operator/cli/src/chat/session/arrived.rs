@@ -1,7 +1,7 @@
 //! Handles and displays client events.
 
 use super::{MARK_READ_MAX, Session};
-use crate::terminal::{Colour, Painted, of_others};
+use crate::terminal::{Colour, Painted, sanitize};
 use std::time::{Duration, Instant};
 use tim_client::Event;
 use tim_client::messenger::{Chat, Update};
@@ -43,7 +43,7 @@ impl Session<'_> {
                         .map(|address| address.hosts[standby].as_str());
                     let place = host
                         .or(self.client.data_center())
-                        .map(|name| format!(" to {}", of_others(name)));
+                        .map(|name| format!(" to {}", sanitize(name)));
                     self.note(&format!(
                         "reconnected{} after {:.1} s",
                         place.unwrap_or_default(),
@@ -86,7 +86,7 @@ impl Session<'_> {
         } else if let Some(update) = Update::of_message(message, self.client.node()) {
             self.update("you", update).await;
         } else if message.od_type != operation::BUSINESS {
-            let text = of_others(&self.describe(message, content(message)));
+            let text = sanitize(&self.describe(message, content(message)));
             self.terminal.result(format!("you (other device): {text}"));
         } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
             self.notice(business::FRIEND, friend).await;
@@ -157,7 +157,7 @@ impl Session<'_> {
         let room = message
             .room_node()
             .map_or_else(String::new, |room| format!("[{}] ", self.accounts.of(room)));
-        let said = of_others(&format!("{room}{number}{name}: {text}"));
+        let said = sanitize(&format!("{room}{number}{name}: {text}"));
         self.terminal
             .result(format!("{said}{}", Painted::new(remark, Colour::Quiet)));
     }

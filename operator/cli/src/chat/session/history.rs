@@ -3,7 +3,7 @@
 use super::Session;
 use crate::chat::command::HISTORY_MAX;
 use crate::chat::export::archive::{self, Archived};
-use crate::terminal::{Colour, Painted, of_others};
+use crate::terminal::{Colour, Painted, sanitize};
 use tim_client::encryption::Error;
 use tim_client::wire::TimMessage;
 
@@ -61,7 +61,7 @@ impl Session<'_> {
         });
         for Archived { sender, text } in &messages {
             let remark = Painted::new("   (archive)", Colour::Quiet);
-            let line = of_others(&format!("{sender}: {text}"));
+            let line = sanitize(&format!("{sender}: {text}"));
             self.terminal.result(format!("{line}{remark}"));
         }
         messages.len()

@@ -3,7 +3,7 @@
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
 use kube::ResourceExt as _;
-use tim_local::databases::{Location, Place};
+use tim_local::databases::{DatabaseLocation, Location};
 use tim_local::view::{ClusterView, NodeView};
 
 /// The summary's inputs besides the cluster.
@@ -159,7 +159,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
         format!("  logs   {logs}   ({} logs -f)", context.command),
         format!("  token  {folder}/keys/administrator.token   (admin API and /console)"),
     ];
-    let in_files: Vec<&Place> = seen
+    let in_files: Vec<&DatabaseLocation> = seen
         .places
         .iter()
         .filter(|place| matches!(place.location, Location::File(_)))

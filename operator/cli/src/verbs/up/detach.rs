@@ -1,7 +1,7 @@
 //! `tim up --detach`: reruns the command in the background, and follows its output until the cluster is ready.
 
 use super::Start;
-use super::narrator::READY;
+use super::event_printer::READY;
 use crate::arguments::Global;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};

@@ -76,12 +76,12 @@ fn of_last_time(directory: &LocalDirectory) -> Option<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::terminal::{ColourChoice, Surroundings};
+    use crate::terminal::{Capabilities, ColourChoice};
 
     #[test]
     fn missing_named_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
-        let terminal = Terminal::new(Surroundings::default(), ColourChoice::Never);
+        let terminal = Terminal::new(Capabilities::default(), ColourChoice::Never);
         let directory = LocalDirectory::of(folder.path());
         let missing = folder.path().join("missing.yaml");
         let failure = choose(&terminal, &directory, std::slice::from_ref(&missing), false).unwrap_err();

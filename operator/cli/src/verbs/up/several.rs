@@ -1,6 +1,6 @@
 //! `tim up` with several clusters. Each gets its own supervisor process, so that `tim down NAME` stops only that one.
 
-use super::narrator::READY;
+use super::event_printer::READY;
 use super::{Start, block, detach, source_failure, stop_on_signals};
 use crate::arguments::Global;
 use crate::exit::Exit;

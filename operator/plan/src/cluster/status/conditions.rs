@@ -4,21 +4,21 @@ use jiff::SignedDuration;
 use tim_catalogue::Report;
 use tim_crds::{Condition, cluster::Range};
 
-use super::Picture;
+use super::StatusInputs;
 use crate::{
     cluster::{
         certificates, facts, federation,
         layout::State,
         problems::{Area, NODES_CREATED, Problem},
     },
-    condition::{Judgement, merge},
+    condition::{ConditionUpdate, merge},
     observed::{Node, RepartitionSummary, ReportedRange},
 };
 
 /// An unready node younger than this counts as starting, not failing.
 const STARTING: SignedDuration = SignedDuration::from_secs(60);
 
-pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> {
+pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut judgements = vec![
         ready(picture),
         available(picture),
@@ -46,20 +46,20 @@ pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> 
     )
 }
 
-fn ready(picture: &Picture<'_>) -> Judgement {
+fn ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if picture.intent.deleting {
-        return Judgement::no("Ready", "Deleting", "the cluster is being deleted");
+        return ConditionUpdate::no("Ready", "Deleting", "the cluster is being deleted");
     }
     if let Some(problem) = first_problem(picture) {
-        return Judgement::because("Ready", "False", &problem.report);
+        return ConditionUpdate::because("Ready", "False", &problem.report);
     }
     match (picture.settled, picture.intent.replicas) {
-        (true, 0) => Judgement::yes("Ready", "Stopped", "replicas is 0; data is kept"),
+        (true, 0) => ConditionUpdate::yes("Ready", "Stopped", "replicas is 0; data is kept"),
         (true, _) if !facts::has_leader(picture.observed) => {
-            Judgement::no("Ready", "ElectingLeader", "waiting for a control group leader")
+            ConditionUpdate::no("Ready", "ElectingLeader", "waiting for a control group leader")
         }
-        (true, wanted) => Judgement::yes("Ready", "AllNodesServe", format!("{wanted} nodes are ready")),
-        (false, _) => Judgement::no(
+        (true, wanted) => ConditionUpdate::yes("Ready", "AllNodesServe", format!("{wanted} nodes are ready")),
+        (false, _) => ConditionUpdate::no(
             "Ready",
             "NotAllNodesServe",
             picture
@@ -74,33 +74,33 @@ fn ready(picture: &Picture<'_>) -> Judgement {
     }
 }
 
-fn available(picture: &Picture<'_>) -> Judgement {
+fn available(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if picture.healthy > 0 {
-        Judgement::yes("Available", "NodesServe", "clients can connect")
+        ConditionUpdate::yes("Available", "NodesServe", "clients can connect")
     } else if picture.intent.replicas == 0 {
-        Judgement::no("Available", "Stopped", "replicas is 0; data is kept")
+        ConditionUpdate::no("Available", "Stopped", "replicas is 0; data is kept")
     } else {
-        Judgement::no("Available", "NoNodeServes", "no node is ready")
+        ConditionUpdate::no("Available", "NoNodeServes", "no node is ready")
     }
 }
 
-fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
+fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpdate {
     if picture.intent.paused {
-        return Judgement::no(
+        return ConditionUpdate::no(
             type_,
             "Paused",
             "reconciliation is paused by the annotation timcluster.io/pause",
         );
     }
     if picture.problems.iter().any(Problem::stays) {
-        return Judgement::no(
+        return ConditionUpdate::no(
             type_,
             "Blocked",
             "reconciliation is blocked until the error is fixed",
         );
     }
     if let Some(report) = &picture.work.deferred {
-        return Judgement::because(type_, "True", report);
+        return ConditionUpdate::because(type_, "True", report);
     }
     if let Some(hold) = picture
         .work
@@ -109,7 +109,7 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .as_ref()
         .filter(|_| picture.work.focus.is_none())
     {
-        return Judgement::yes(type_, hold.reason, &hold.message);
+        return ConditionUpdate::yes(type_, hold.reason, &hold.message);
     }
     let electing = picture.healthy > 0 && picture.problems.is_empty() && !facts::has_leader(picture.observed);
     let starting = picture
@@ -128,21 +128,21 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .any(|node| !facts::is_wanted(picture.intent, node));
     let waiting = !stalled && (superfluous || picture.work.replacement.is_some());
     if moving || waiting || picture.intent.deleting {
-        Judgement::yes(type_, "Working", "reconciliation is in progress")
+        ConditionUpdate::yes(type_, "Working", "reconciliation is in progress")
     } else if stalled {
-        Judgement::no(
+        ConditionUpdate::no(
             type_,
             "Stalled",
             "part of the spec cannot be applied; see the Stalled condition",
         )
     } else {
-        Judgement::no(type_, "Idle", "no changes in progress")
+        ConditionUpdate::no(type_, "Idle", "no changes in progress")
     }
 }
 
-fn degraded(picture: &Picture<'_>) -> Judgement {
+fn degraded(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if let Some(problem) = first_problem(picture) {
-        return Judgement::because("Degraded", "True", &problem.report);
+        return ConditionUpdate::because("Degraded", "True", &problem.report);
     }
     let failing = picture.observed.nodes.iter().find(|node| {
         facts::is_wanted(picture.intent, node)
@@ -160,34 +160,34 @@ fn degraded(picture: &Picture<'_>) -> Judgement {
         Some(node) => {
             let observed = format!("{} is not ready", node.name);
             let report = Report::new(&tim_catalogue::node::NODE_UNREACHABLE, observed);
-            Judgement::because("Degraded", "True", &report)
+            ConditionUpdate::because("Degraded", "True", &report)
         }
-        None => Judgement::no("Degraded", "AsExpected", "no problems detected"),
+        None => ConditionUpdate::no("Degraded", "AsExpected", "no problems detected"),
     }
 }
 
-fn reconciled(picture: &Picture<'_>) -> Judgement {
+fn reconciled(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if let Some(problem) = picture.problems.iter().find(|problem| problem.blocks) {
-        return Judgement::because("Reconciled", "False", &problem.report);
+        return ConditionUpdate::because("Reconciled", "False", &problem.report);
     }
     let mut failed = picture.observed.kubernetes.failed.iter();
     if let Some(report) = failed.find_map(|failed| failed.report.as_ref()) {
-        return Judgement::because("Reconciled", "False", report);
+        return ConditionUpdate::because("Reconciled", "False", report);
     }
     if let Some(problem) = picture.problems.iter().find(|problem| problem.stalls) {
-        return Judgement::because("Reconciled", "False", &problem.report);
+        return ConditionUpdate::because("Reconciled", "False", &problem.report);
     }
     if picture.intent.paused {
-        return Judgement::unknown(
+        return ConditionUpdate::unknown(
             "Reconciled",
             "Paused",
             "reconciliation is paused by the annotation timcluster.io/pause",
         );
     }
     if picture.settled && picture.actions.is_empty() {
-        Judgement::yes("Reconciled", "UpToDate", "objects and nodes match the spec")
+        ConditionUpdate::yes("Reconciled", "UpToDate", "objects and nodes match the spec")
     } else {
-        Judgement::no(
+        ConditionUpdate::no(
             "Reconciled",
             "Working",
             "updating objects and nodes to match the spec",
@@ -195,54 +195,54 @@ fn reconciled(picture: &Picture<'_>) -> Judgement {
     }
 }
 
-fn nodes_created(picture: &Picture<'_>) -> Judgement {
+fn nodes_created(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if facts::uncreated(picture.observed, picture.intent).is_empty() {
-        Judgement::yes(NODES_CREATED, "NonePending", "no node is waiting to be created")
+        ConditionUpdate::yes(NODES_CREATED, "NonePending", "no node is waiting to be created")
     } else {
-        Judgement::no(NODES_CREATED, "Creating", "a node is waiting to be created")
+        ConditionUpdate::no(NODES_CREATED, "Creating", "a node is waiting to be created")
     }
 }
 
-fn databases_ready(picture: &Picture<'_>) -> Judgement {
+fn databases_ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let type_ = "DatabasesReady";
     if let Some(problem) = picture
         .problems
         .iter()
         .find(|problem| problem.area == Area::Databases)
     {
-        return Judgement::because(type_, "False", &problem.report);
+        return ConditionUpdate::because(type_, "False", &problem.report);
     }
     if picture.healthy > 0 {
-        Judgement::yes(type_, "Reachable", "all databases are reachable")
+        ConditionUpdate::yes(type_, "Reachable", "all databases are reachable")
     } else {
-        Judgement::unknown(type_, "NotAsked", "no node is ready to report database health")
+        ConditionUpdate::unknown(type_, "NotAsked", "no node is ready to report database health")
     }
 }
 
-fn certificates_valid(picture: &Picture<'_>) -> Judgement {
+fn certificates_valid(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let type_ = "CertificatesValid";
     let issued = |problem: &&Problem| problem.area == Area::Certificates;
     if let Some(problem) = picture.problems.iter().find(issued) {
-        return Judgement::because(type_, "False", &problem.report);
+        return ConditionUpdate::because(type_, "False", &problem.report);
     }
     let held = &picture.observed.secrets.certificates;
     for name in certificates::holders(picture.observed, picture.intent) {
         match held.get(&name) {
-            None => return Judgement::no(type_, "Missing", format!("{name} has no certificate yet")),
+            None => return ConditionUpdate::no(type_, "Missing", format!("{name} has no certificate yet")),
             Some(certificate) if certificate.not_after <= picture.observed.now => {
                 let report = Report::new(
                     &tim_catalogue::node::CERTIFICATE_EXPIRED,
                     format!("the certificate of {name} has expired"),
                 );
-                return Judgement::because(type_, "False", &report);
+                return ConditionUpdate::because(type_, "False", &report);
             }
             Some(_) => {}
         }
     }
-    Judgement::yes(type_, "Valid", "all certificates are valid")
+    ConditionUpdate::yes(type_, "Valid", "all certificates are valid")
 }
 
-fn layout_differs(picture: &Picture<'_>) -> Judgement {
+fn layout_differs(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let type_ = "LayoutDiffers";
     let mut wanted: Vec<&Range> = picture.observed.cluster.spec.partitioning.layout.iter().collect();
     wanted.sort_by_key(|range| range.from);
@@ -250,10 +250,10 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
     let Some(report) =
         facts::best_map_report(picture.observed).filter(|_| !matches!(state, State::MapUnknown))
     else {
-        return Judgement::unknown(type_, "MapUnknown", "no node has reported its partition map");
+        return ConditionUpdate::unknown(type_, "MapUnknown", "no node has reported its partition map");
     };
     if wanted.is_empty() {
-        return Judgement::no(type_, "NoLayout", "the spec has no layout");
+        return ConditionUpdate::no(type_, "NoLayout", "the spec has no layout");
     }
     let same = wanted.len() == report.ranges.len()
         && wanted
@@ -261,11 +261,11 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
             .zip(&report.ranges)
             .all(|(wanted, present)| wanted.from == present.from && wanted.database == present.database);
     if matches!(state, State::Reached) || same && matches!(state, State::Manual) {
-        return Judgement::no(type_, "Same", "the partition map matches the layout");
+        return ConditionUpdate::no(type_, "Same", "the partition map matches the layout");
     }
     match state {
-        State::Converging(message) => return Judgement::yes(type_, "Converging", message),
-        State::Halted(report) => return Judgement::because(type_, "True", report),
+        State::Converging(message) => return ConditionUpdate::yes(type_, "Converging", message),
+        State::Halted(report) => return ConditionUpdate::because(type_, "True", report),
         State::Manual | State::MapUnknown | State::Reached => {}
     }
     let message = format!(
@@ -282,10 +282,10 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
             .collect::<Vec<_>>()
             .join(" "),
     );
-    Judgement::yes(type_, "MapDiffers", message)
+    ConditionUpdate::yes(type_, "MapDiffers", message)
 }
 
-fn repartitioning(picture: &Picture<'_>) -> Judgement {
+fn repartitioning(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let active = picture
         .observed
         .repartitions
@@ -296,46 +296,46 @@ fn repartitioning(picture: &Picture<'_>) -> Judgement {
             name,
             awaits: Some(awaits),
             ..
-        }) => Judgement::yes(
+        }) => ConditionUpdate::yes(
             "Repartitioning",
             "OnHold",
             format!("waiting for {name}{}", awaits.explanation()),
         ),
-        Some(repartition) => Judgement::yes(
+        Some(repartition) => ConditionUpdate::yes(
             "Repartitioning",
             "Moving",
             format!("{} is moving data", repartition.name),
         ),
-        None => Judgement::no("Repartitioning", "None", "no data is being moved"),
+        None => ConditionUpdate::no("Repartitioning", "None", "no data is being moved"),
     }
 }
 
-fn paused(picture: &Picture<'_>) -> Judgement {
+fn paused(picture: &StatusInputs<'_>) -> ConditionUpdate {
     if picture.intent.paused {
-        Judgement::yes(
+        ConditionUpdate::yes(
             "Paused",
             "Annotation",
             "reconciliation is paused by the annotation timcluster.io/pause",
         )
     } else {
-        Judgement::no("Paused", "NotPaused", "reconciliation is not paused")
+        ConditionUpdate::no("Paused", "NotPaused", "reconciliation is not paused")
     }
 }
 
-fn stalled(picture: &Picture<'_>) -> Judgement {
+fn stalled(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let problem = picture.problems.iter().find(|problem| problem.stalls);
     match (problem, &picture.work.layout.state) {
         (Some(Problem { report, .. }), _) | (None, State::Halted(report)) => {
-            Judgement::because("Stalled", "True", report)
+            ConditionUpdate::because("Stalled", "True", report)
         }
-        (None, _) => Judgement::no("Stalled", "NotStalled", "no action is required"),
+        (None, _) => ConditionUpdate::no("Stalled", "NotStalled", "no action is required"),
     }
 }
 
-fn first_problem<'a>(picture: &Picture<'a>) -> Option<&'a Problem> {
+fn first_problem<'a>(picture: &StatusInputs<'a>) -> Option<&'a Problem> {
     picture.problems.first()
 }
 
-fn is_starting(picture: &Picture<'_>, node: &Node) -> bool {
+fn is_starting(picture: &StatusInputs<'_>, node: &Node) -> bool {
     node.trouble.is_none() && picture.observed.now.duration_since(node.created) < STARTING
 }

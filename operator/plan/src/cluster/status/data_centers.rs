@@ -7,7 +7,7 @@ use tim_crds::{
 };
 
 use crate::{
-    condition::{Judgement, whole_seconds},
+    condition::{ConditionUpdate, whole_seconds},
     observed::Observed,
 };
 
@@ -34,7 +34,7 @@ pub(super) fn of(observed: &Observed, before: &[DataCenterStatus]) -> Vec<DataCe
 }
 
 /// Returns the condition, or `None` for a cluster without `spec.dataCenter`.
-pub(super) fn in_sync(observed: &Observed) -> Option<Judgement> {
+pub(super) fn in_sync(observed: &Observed) -> Option<ConditionUpdate> {
     let peers = observed.cluster.spec.data_center.as_ref()?.peers();
     let (mut lagging, mut unreported) = (Vec::new(), false);
     for peer in peers.filter(|peer| !peer.retired) {
@@ -46,15 +46,15 @@ pub(super) fn in_sync(observed: &Observed) -> Option<Judgement> {
     }
     Some(if !lagging.is_empty() {
         let report = Report::new(&DATA_CENTER_NOT_IN_SYNC, lagging.join(", "));
-        Judgement::because(IN_SYNC, "False", &report)
+        ConditionUpdate::because(IN_SYNC, "False", &report)
     } else if unreported {
-        Judgement::unknown(
+        ConditionUpdate::unknown(
             IN_SYNC,
             "NotReported",
             "no node has reported on every data centre",
         )
     } else {
-        Judgement::yes(IN_SYNC, "InSync", "all data centres are in sync")
+        ConditionUpdate::yes(IN_SYNC, "InSync", "all data centres are in sync")
     })
 }
 

@@ -5,13 +5,13 @@ use tim_crds::{
     cluster::{DrainStatus, NodeState, NodeStatus},
 };
 
-use super::Picture;
+use super::StatusInputs;
 use crate::{
-    cluster::{Focus, facts},
+    cluster::{DisruptedNode, facts},
     observed::{Node, NodePhase, ReportedState},
 };
 
-pub(super) fn of(picture: &Picture<'_>) -> Vec<NodeStatus> {
+pub(super) fn of(picture: &StatusInputs<'_>) -> Vec<NodeStatus> {
     let mut nodes: Vec<&Node> = picture.observed.nodes.iter().collect();
     nodes.sort_by_key(|node| (node.ordinal, node.phase == NodePhase::Terminating));
     // A pod and its successor should never coexist, but the list must have unique names regardless.
@@ -34,7 +34,7 @@ pub(super) fn of(picture: &Picture<'_>) -> Vec<NodeStatus> {
         .collect()
 }
 
-fn state(picture: &Picture<'_>, node: &Node) -> NodeState {
+fn state(picture: &StatusInputs<'_>, node: &Node) -> NodeState {
     if node.phase == NodePhase::Failed || node.trouble.is_some() {
         return NodeState::Failed;
     }
@@ -54,7 +54,7 @@ fn state(picture: &Picture<'_>, node: &Node) -> NodeState {
     }
 }
 
-fn drain(focus: &Focus, node: &Node) -> DrainStatus {
+fn drain(focus: &DisruptedNode, node: &Node) -> DrainStatus {
     let connections = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     DrainStatus {
         started_at: Time(focus.started),

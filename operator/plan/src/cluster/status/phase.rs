@@ -2,13 +2,13 @@
 
 use tim_crds::cluster::ClusterPhase;
 
-use super::Picture;
+use super::StatusInputs;
 use crate::{
-    cluster::{Focus, facts, problems::Area},
+    cluster::{DisruptedNode, facts, problems::Area},
     names,
 };
 
-pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
+pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
     let intent = picture.intent;
     let nodes = picture.observed.nodes.len();
     if intent.deleting {
@@ -62,7 +62,7 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
     }
 }
 
-fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
+fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
     let (observed, intent) = (picture.observed, picture.intent);
     if let Some(reason) = scaling_in(picture) {
         return Some((ClusterPhase::ScalingIn, reason));
@@ -127,7 +127,7 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
     })
 }
 
-fn scaling_in(picture: &Picture<'_>) -> Option<String> {
+fn scaling_in(picture: &StatusInputs<'_>) -> Option<String> {
     let (observed, intent, work) = (picture.observed, picture.intent, picture.work);
     let kept = facts::kept_ordinals(observed);
     // A node whose ordinal is already gone stops before the next one is drained.
@@ -150,7 +150,7 @@ fn scaling_in(picture: &Picture<'_>) -> Option<String> {
     Some(reason.unwrap_or_else(|| format!("stopping {}", names::node(&intent.name, highest - 1))))
 }
 
-fn draining(picture: &Picture<'_>, focus: &Focus) -> String {
+fn draining(picture: &StatusInputs<'_>, focus: &DisruptedNode) -> String {
     let node = picture.observed.nodes.iter().find(|node| node.uid == focus.uid);
     let left = node
         .and_then(|node| node.report.as_ref())

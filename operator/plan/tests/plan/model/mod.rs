@@ -22,7 +22,7 @@ use tim_plan::{
     intent::{Intent, hash},
     observed::{
         Certificate, Dsn, FailedAction, ListenerCertificate, Node, NodePhase, NodeReport, Present,
-        RepartitionSummary, ReportedDrain, ReportedRange, ReportedState, Secrets, Termination, Trouble,
+        RepartitionSummary, ReportedDrain, ReportedRange, ReportedState, Secrets, StartFailure, Termination,
         Volume, Workload,
     },
     plan,
@@ -266,7 +266,7 @@ impl Model {
             },
             ready: serving && !node.terminating,
             created: node.created,
-            trouble: bad.then(|| Trouble {
+            trouble: bad.then(|| StartFailure {
                 cause: &IMAGE_UNAVAILABLE,
                 observed: "the image cannot be pulled".into(),
             }),

@@ -3,7 +3,7 @@ use crate::terminal::width;
 use std::path::PathBuf;
 use tim_crds::cluster::{Database, SecretKey};
 use tim_crds::{TimCluster, TimClusterSpec};
-use tim_local::node_record::{Life, NodeRecord, Ports};
+use tim_local::node_record::{NodeRecord, Ports, ProcessInstance};
 use tim_local::process::ProcessId;
 use tim_proto::control::v1::{PartitionMap, Range, StatusReply};
 
@@ -29,7 +29,7 @@ fn node(name: &str, client: u16, notes: &[&str]) -> NodeView {
             admin_tls: false,
             port_notes: notes.iter().map(|note| (*note).to_owned()).collect(),
             trouble: None,
-            life: Some(Life {
+            life: Some(ProcessInstance {
                 process: ProcessId {
                     pid: 41_221,
                     start_ticks: 1,
@@ -77,7 +77,7 @@ fn view() -> ClusterView {
             ),
             node("chat-1", 43_117, &[]),
         ],
-        places: vec![Place {
+        places: vec![DatabaseLocation {
             name: "d0".into(),
             location: Location::File(PathBuf::from("d0.db")),
         }],

@@ -1,7 +1,7 @@
 //! The tasks that send deliveries and presence messages to one peer.
 
+use super::context::PeerContext;
 use super::exchange::{Transport, lookup_failed};
-use super::way::Way;
 use super::{ToPeer, convert};
 use crate::backlog::Backlog;
 use crate::engine::Input;
@@ -25,7 +25,7 @@ const CALLS_AT_ONCE: usize = 64;
 
 /// Sends deliveries in order, and the lookups that precede them. Everything queued is written as one batch.
 pub(super) async fn carry_deliveries(
-    way: Way,
+    way: PeerContext,
     mut queue: mpsc::Receiver<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
     waiting_bytes: Arc<Backlog>,
@@ -71,7 +71,11 @@ pub(super) async fn carry_deliveries(
 }
 
 /// Sends transient frames in requests that fit the peer's size limit.
-async fn relay(way: &Way, transport: &mut Transport, mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) {
+async fn relay(
+    way: &PeerContext,
+    transport: &mut Transport,
+    mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>,
+) {
     while !relayed.is_empty() {
         let mut bytes = 0;
         let fitting = relayed.iter().take_while(|(_, relayed)| {
@@ -88,7 +92,7 @@ async fn relay(way: &Way, transport: &mut Transport, mut relayed: Vec<(Vec<Sessi
 }
 
 /// Sends presence messages as concurrent calls.
-pub(super) async fn carry_presence(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
+pub(super) async fn carry_presence(way: PeerContext, mut queue: mpsc::Receiver<ToPeer>) {
     let places = Arc::new(tokio::sync::Semaphore::new(CALLS_AT_ONCE));
     while let Some(message) = queue.recv().await {
         let Ok(place) = Arc::clone(&places).acquire_owned().await else {

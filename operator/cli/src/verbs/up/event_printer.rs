@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tim_crds::document::Skipped;
 use tim_local::changes::FieldChange;
-use tim_local::databases::{self, Place};
+use tim_local::databases::{self, DatabaseLocation};
 use tim_local::directory::{ClusterDirectory, LocalDirectory};
 use tim_local::documents::AppliedSource;
 use tim_local::event::{Event, Step};
@@ -21,7 +21,7 @@ use tim_local::objects::ObjectStore;
 pub(super) const READY: &str = "Ready in";
 const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) struct Narrator {
+pub(super) struct EventPrinter {
     terminal: Terminal,
     began: Instant,
     waiting: ProgressBar,
@@ -33,7 +33,7 @@ pub(super) struct Narrator {
     exit: Exit,
 }
 
-impl Narrator {
+impl EventPrinter {
     pub(super) fn new(terminal: Terminal, began: Instant) -> Self {
         let target = if terminal.can_redraw() {
             ProgressDrawTarget::stderr()
@@ -121,7 +121,7 @@ impl Narrator {
             plural(ranges, "partition"),
         ];
         // An unusable DSN is reported separately, as a problem.
-        for kind in places.iter().filter_map(Place::known_kind) {
+        for kind in places.iter().filter_map(DatabaseLocation::known_kind) {
             if !parts.iter().any(|part| part == kind) {
                 parts.push(kind.to_owned());
             }

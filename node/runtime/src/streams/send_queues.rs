@@ -22,80 +22,80 @@ const BYTES_AT_ONCE: usize = 2 << 20;
 const RETRY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone)]
-struct Courier {
+struct SendQueue {
     queue: mpsc::UnboundedSender<Message>,
     waiting: Arc<Backlog>,
 }
 
 /// The send queues of all peers.
-pub(super) struct Couriers {
+pub(super) struct SendQueues {
     links: Links,
     inputs: mpsc::UnboundedSender<Input>,
     bytes_max: usize,
-    couriers: Mutex<HashMap<NodeName, Courier>>,
+    send_queues: Mutex<HashMap<NodeName, SendQueue>>,
 }
 
-impl std::fmt::Debug for Couriers {
+impl std::fmt::Debug for SendQueues {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Couriers").finish_non_exhaustive()
+        formatter.debug_struct("SendQueues").finish_non_exhaustive()
     }
 }
 
-impl Couriers {
+impl SendQueues {
     pub(super) fn new(links: Links, inputs: mpsc::UnboundedSender<Input>, bytes_max: usize) -> Self {
         Self {
             links,
             inputs,
             bytes_max,
-            couriers: Mutex::default(),
+            send_queues: Mutex::default(),
         }
     }
 
     /// Queues a message without waiting. Returns whether there was room.
     pub(super) fn send(&self, to: &NodeName, message: Message) -> bool {
-        let courier = self.courier(to);
-        let fits = courier.waiting.take(message.content_bytes());
+        let sender = self.queue_for(to);
+        let fits = sender.waiting.take(message.content_bytes());
         if fits {
             // The send task lives as long as its queue.
-            let _ = courier.queue.send(message);
+            let _ = sender.queue.send(message);
         }
         fits
     }
 
-    fn courier(&self, to: &NodeName) -> Courier {
-        let mut couriers = self.couriers.lock();
-        if let Some(courier) = couriers.get(to) {
-            return courier.clone();
+    fn queue_for(&self, to: &NodeName) -> SendQueue {
+        let mut send_queues = self.send_queues.lock();
+        if let Some(sender) = send_queues.get(to) {
+            return sender.clone();
         }
         let (queue, messages) = mpsc::unbounded_channel();
-        let courier = Courier {
+        let sender = SendQueue {
             queue,
             waiting: Arc::new(Backlog::new(self.bytes_max)),
         };
-        couriers.insert(to.clone(), courier.clone());
-        let way = Way {
+        send_queues.insert(to.clone(), sender.clone());
+        let way = PeerContext {
             links: self.links.clone(),
             inputs: self.inputs.clone(),
-            waiting: Arc::clone(&courier.waiting),
+            waiting: Arc::clone(&sender.waiting),
             to: to.clone(),
         };
         tokio::spawn(carry(way, messages));
-        courier
+        sender
     }
 
     pub(super) fn keep_only(&self, known: impl Fn(&NodeName) -> bool) {
-        self.couriers.lock().retain(|name, _| known(name));
+        self.send_queues.lock().retain(|name, _| known(name));
     }
 }
 
-struct Way {
+struct PeerContext {
     links: Links,
     inputs: mpsc::UnboundedSender<Input>,
     waiting: Arc<Backlog>,
     to: NodeName,
 }
 
-async fn carry(way: Way, mut queue: mpsc::UnboundedReceiver<Message>) {
+async fn carry(way: PeerContext, mut queue: mpsc::UnboundedReceiver<Message>) {
     while let Some(first) = queue.recv().await {
         let mut bytes = first.content_bytes();
         let mut items = Vec::with_capacity(1);
@@ -118,7 +118,7 @@ async fn carry(way: Way, mut queue: mpsc::UnboundedReceiver<Message>) {
     }
 }
 
-async fn call(way: &Way, items: Vec<peer::StreamItem>) -> bool {
+async fn call(way: &PeerContext, items: Vec<peer::StreamItem>) -> bool {
     let Ok(link) = way.links.link(&way.to).await else {
         return false;
     };

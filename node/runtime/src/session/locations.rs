@@ -9,12 +9,12 @@ pub type SessionsByNode = BTreeMap<NodeName, BTreeSet<SessionId>>;
 
 /// Sessions of any number of accounts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Whereabouts {
+pub struct SessionLocations {
     local: BTreeMap<NodeName, Vec<SessionId>>,
     foreign: BTreeMap<DataCenterNumber, SessionsByNode>,
 }
 
-impl Whereabouts {
+impl SessionLocations {
     /// The sessions of each node of this data centre that has any.
     pub fn by_node(&self) -> impl Iterator<Item = (&NodeName, &[SessionId])> {
         self.local.iter().map(|(node, sessions)| (node, &sessions[..]))
@@ -26,7 +26,7 @@ impl Whereabouts {
     }
 }
 
-impl Extend<SessionEntry> for Whereabouts {
+impl Extend<SessionEntry> for SessionLocations {
     fn extend<T: IntoIterator<Item = SessionEntry>>(&mut self, sessions: T) {
         for entry in sessions {
             if let Some(foreign) = entry.foreign {
@@ -39,7 +39,7 @@ impl Extend<SessionEntry> for Whereabouts {
     }
 }
 
-impl FromIterator<SessionEntry> for Whereabouts {
+impl FromIterator<SessionEntry> for SessionLocations {
     fn from_iter<T: IntoIterator<Item = SessionEntry>>(sessions: T) -> Self {
         let mut whereabouts = Self::default();
         whereabouts.extend(sessions);

@@ -12,9 +12,9 @@ const MEMORY_OF_LISTS: usize = 4;
 
 /// A connection's share of the pool. Nearly always `None`.
 #[derive(Debug, Default)]
-pub(super) struct Asking(Option<Box<Share>>);
+pub(super) struct RequestShare(Option<Box<Share>>);
 
-impl Asking {
+impl RequestShare {
     /// Starts counting a request of `frame_bytes`.
     pub(super) fn begin(&mut self, pool: &Arc<Pool>, frame_bytes: usize) {
         if frame_bytes > UNCOUNTED_BYTES && self.0.is_none() {
@@ -47,7 +47,7 @@ mod tests {
     fn only_the_oldest_large_request_is_evicted() {
         let pool = Pool::new(100 << 10);
         let context = Context::from_waker(Waker::noop());
-        let [mut small, mut first, mut second] = [(); 3].map(|()| Asking::default());
+        let [mut small, mut first, mut second] = [(); 3].map(|()| RequestShare::default());
         small.begin(&pool, UNCOUNTED_BYTES);
         first.begin(&pool, 15 << 10);
         second.begin(&pool, 15 << 10);

@@ -5,7 +5,7 @@ use tim_cluster::links::Links;
 use tim_core::id::NodeName;
 
 #[derive(Clone)]
-pub(super) struct Way {
+pub(super) struct PeerContext {
     pub(super) links: Links,
     pub(super) engine: Engine,
     pub(super) to: NodeName,

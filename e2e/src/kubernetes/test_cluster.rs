@@ -22,14 +22,14 @@ pub const RESTRICTED: &str = "pod-security.kubernetes.io/enforce=restricted";
 
 /// A cluster with the operator in it.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct TestCluster {
     /// The administrator's client.
     pub client: Client,
     /// The test cluster's script; `None` for an external cluster.
     machine: Option<PathBuf>,
 }
 
-impl Surroundings {
+impl TestCluster {
     /// Connects to the cluster in `KUBECONFIG`.
     ///
     /// # Errors

@@ -24,7 +24,7 @@ const CONFIRM_RETRY: Duration = Duration::from_secs(2);
 
 /// Runs until the group is stopped on this node.
 pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
-    let mut steward = Steward {
+    let mut maintainer = GroupMaintainer {
         shared,
         founder,
         leader_seen: Instant::now(),
@@ -33,21 +33,21 @@ pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
         presence: HashMap::new(),
         last_complaint: String::new(),
     };
-    let mut members = steward.shared.members.clone();
+    let mut members = maintainer.shared.members.clone();
     loop {
-        if let Err(error) = steward.step().await {
-            steward.complain(error.as_ref());
+        if let Err(error) = maintainer.step().await {
+            maintainer.complain(error.as_ref());
         }
-        let pause = tokio::time::sleep(steward.shared.settings.step);
+        let pause = tokio::time::sleep(maintainer.shared.settings.step);
         tokio::select! {
             () = pause => {}
             // A new node may know the map or the leader.
-            Ok(()) = members.changed(), if steward.shared.group() == 0 => {}
+            Ok(()) = members.changed(), if maintainer.shared.group() == 0 => {}
         }
     }
 }
 
-struct Steward {
+struct GroupMaintainer {
     shared: Arc<Shared>,
     founder: Arc<dyn Founder>,
     leader_seen: Instant,
@@ -68,7 +68,7 @@ enum Kind {
 
 type Attempt = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-impl Steward {
+impl GroupMaintainer {
     async fn step(&mut self) -> Attempt {
         self.track_presence();
         let status = self.shared.status();

@@ -10,7 +10,7 @@ use tracing::Level;
 
 /// The component that a problem concerns.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Place {
+pub enum Component {
     /// The node has not finished starting.
     Start,
     /// A database, by its configured name.
@@ -76,20 +76,20 @@ pub enum Effect {
 }
 
 #[derive(Debug, Clone)]
-struct Trouble {
+struct Problem {
     report: Report,
     effect: Effect,
 }
 
 /// The node's health registry.
 #[derive(Debug, Default)]
-pub struct Board {
-    troubles: Mutex<BTreeMap<Place, Trouble>>,
+pub struct HealthRegistry {
+    problems: Mutex<BTreeMap<Component, Problem>>,
     /// The number of databases.
     parts: AtomicUsize,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Component {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Start => formatter.write_str("start"),
@@ -134,7 +134,7 @@ fn level(report: &Report) -> Level {
     }
 }
 
-fn log(place: &Place, report: &Report, level: Level) {
+fn log(place: &Component, report: &Report, level: Level) {
     let (code, name) = (report.cause().code, report.cause().name);
     match level {
         Level::ERROR => tracing::error!(code, error.type = name, place = %place, "{report}"),
@@ -143,24 +143,24 @@ fn log(place: &Place, report: &Report, level: Level) {
     }
 }
 
-impl Board {
+impl HealthRegistry {
     /// Records and logs a problem, unless it is already recorded unchanged.
-    pub fn raise(&self, place: Place, effect: Effect, report: Report) {
-        let mut troubles = self.troubles.lock();
-        let known = troubles
+    pub fn raise(&self, place: Component, effect: Effect, report: Report) {
+        let mut problems = self.problems.lock();
+        let known = problems
             .get(&place)
             .is_some_and(|trouble| trouble.report == report && trouble.effect == effect);
         if known {
             return;
         }
         log(&place, &report, level(&report));
-        troubles.insert(place, Trouble { report, effect });
+        problems.insert(place, Problem { report, effect });
     }
 
     /// Logs the component's problem again, as a warning or an error. Returns whether there is one.
-    pub fn remind(&self, place: &Place) -> bool {
+    pub fn remind(&self, place: &Component) -> bool {
         let report = self
-            .troubles
+            .problems
             .lock()
             .get(place)
             .map(|trouble| trouble.report.clone());
@@ -176,14 +176,14 @@ impl Board {
     }
 
     /// Removes the component's problem, and logs that it is resolved.
-    pub fn clear(&self, place: &Place) {
-        if let Some(trouble) = self.troubles.lock().remove(place) {
+    pub fn clear(&self, place: &Component) {
+        if let Some(trouble) = self.problems.lock().remove(place) {
             tracing::info!(code = trouble.report.cause().code, place = %place, "resolved: {}", trouble.report.cause().what);
         }
     }
 
     /// Raises the problem if there is a report, and clears it otherwise.
-    pub fn observe(&self, place: Place, effect: Effect, report: Option<Report>) {
+    pub fn observe(&self, place: Component, effect: Effect, report: Option<Report>) {
         match report {
             Some(report) => self.raise(place, effect, report),
             None => self.clear(&place),
@@ -191,8 +191,8 @@ impl Board {
     }
 
     /// Returns all current problems.
-    pub fn reports(&self) -> Vec<(Place, Effect, Report)> {
-        self.troubles
+    pub fn reports(&self) -> Vec<(Component, Effect, Report)> {
+        self.problems
             .lock()
             .iter()
             .map(|(place, trouble)| (place.clone(), trouble.effect, trouble.report.clone()))
@@ -211,8 +211,8 @@ impl Board {
     }
 
     fn with(&self, effect: Effect) -> usize {
-        let troubles = self.troubles.lock();
-        troubles
+        let problems = self.problems.lock();
+        problems
             .values()
             .filter(|trouble| trouble.effect == effect)
             .count()
@@ -226,28 +226,28 @@ mod tests {
 
     #[test]
     fn only_blocking_problems_affect_readiness() {
-        let board = Board::default();
-        assert!(board.is_ready());
-        board.raise(
-            Place::Clock,
+        let health = HealthRegistry::default();
+        assert!(health.is_ready());
+        health.raise(
+            Component::Clock,
             Effect::Told,
             Report::new(&node::CLOCK_JUMP, "jumped"),
         );
-        assert!(board.is_ready());
-        let database = Place::Database(String::from("d0"));
-        board.raise(
+        assert!(health.is_ready());
+        let database = Component::Database(String::from("d0"));
+        health.raise(
             database.clone(),
             Effect::Partial,
             Report::new(&storage::UNREACHABLE, "d0"),
         );
-        assert!(!board.is_ready(), "nothing else is there");
-        board.set_parts(2);
-        assert!(board.is_ready(), "the other database serves");
-        board.set_parts(1);
-        assert!(!board.is_ready());
-        assert_eq!(board.reports().len(), 2);
-        board.clear(&database);
-        assert!(board.is_ready());
+        assert!(!health.is_ready(), "nothing else is there");
+        health.set_parts(2);
+        assert!(health.is_ready(), "the other database serves");
+        health.set_parts(1);
+        assert!(!health.is_ready());
+        assert_eq!(health.reports().len(), 2);
+        health.clear(&database);
+        assert!(health.is_ready());
     }
 
     #[test]
@@ -258,11 +258,11 @@ mod tests {
         assert_eq!(level(&Report::new(&node::NO_LEADER, "none")), Level::WARN);
         let stays = Report::new(&node::WRONG_CLUSTER, "another one");
         assert_eq!(level(&stays).min(Level::WARN), Level::ERROR);
-        let board = Board::default();
-        assert!(!board.remind(&Place::Start));
-        board.raise(Place::Start, Effect::NotReady, starting);
-        assert!(board.remind(&Place::Start));
-        board.clear(&Place::Start);
-        assert!(!board.remind(&Place::Start));
+        let health = HealthRegistry::default();
+        assert!(!health.remind(&Component::Start));
+        health.raise(Component::Start, Effect::NotReady, starting);
+        assert!(health.remind(&Component::Start));
+        health.clear(&Component::Start);
+        assert!(!health.remind(&Component::Start));
     }
 }

@@ -15,7 +15,7 @@ pub(super) const PING_BYTES: usize = 1;
 
 /// An incomplete frame.
 #[derive(Debug)]
-pub(super) struct Arriving {
+pub(super) struct PartialFrame {
     share: Share,
     /// When it last made progress.
     since: Moment,
@@ -23,7 +23,7 @@ pub(super) struct Arriving {
     is_paused: bool,
 }
 
-impl Arriving {
+impl PartialFrame {
     /// Records that a connection holds `bytes` of a frame. Sets `this` to `None` for a small frame, unless `always` is
     /// set.
     pub(super) fn note(
@@ -79,8 +79,8 @@ mod tests {
     fn stalled_frame_times_out_unless_reading_is_paused() {
         let pool = Pool::new(100 * KIB);
         let mut frame = None;
-        let note = |frame: &mut Option<Box<Arriving>>, bytes, now| {
-            Arriving::note(frame, &pool, bytes, false, Moment(now));
+        let note = |frame: &mut Option<Box<PartialFrame>>, bytes, now| {
+            PartialFrame::note(frame, &pool, bytes, false, Moment(now));
             frame.as_ref().and_then(|frame| frame.deadline())
         };
         assert_eq!(note(&mut frame, 4 * KIB, 0), None, "a small one costs nothing");

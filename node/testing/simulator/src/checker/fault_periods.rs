@@ -2,11 +2,11 @@
 
 /// Periods of faults, sorted and without overlap.
 #[derive(Debug, Default)]
-pub(crate) struct Trouble {
+pub(crate) struct FaultPeriods {
     intervals: Vec<(u64, u64)>,
 }
 
-impl Trouble {
+impl FaultPeriods {
     /// Adds a period. `from` must not decrease between calls.
     pub(crate) fn add(&mut self, from: u64, until: u64) {
         match self.intervals.last_mut() {

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 pub(super) type Owners = SmallVec<[NodeName; SHARD_REPLICAS]>;
 
 /// The context of one event.
-pub(super) struct Turn<'a> {
+pub(super) struct EventContext<'a> {
     pub(super) now: Moment,
     pub(super) name: &'a NodeName,
     pub(super) view: &'a View,
@@ -25,7 +25,7 @@ pub(super) struct Turn<'a> {
     pub(super) effects: &'a mut Vec<Effect>,
 }
 
-impl Turn<'_> {
+impl EventContext<'_> {
     pub(super) fn send(&mut self, to: &NodeName, message: Message) {
         if to == self.name {
             self.own.push(message);
@@ -44,16 +44,16 @@ impl Turn<'_> {
 
 /// Tracks which of a room's two nodes is the target, and which have reported that they do not know the room.
 #[derive(Debug, Default)]
-pub(super) struct Choice {
+pub(super) struct RelayTarget {
     pub(super) target: Option<NodeName>,
     without: SmallVec<[NodeName; SHARD_REPLICAS]>,
     /// The number of failovers since the last response.
     hops: usize,
 }
 
-impl Choice {
+impl RelayTarget {
     /// Resets the target to the relay.
-    pub(super) fn begin(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) {
+    pub(super) fn begin(&mut self, room: &VirtualRoomId, turn: &EventContext<'_>) {
         *self = Self {
             target: turn.owners(room).first().cloned(),
             ..Self::default()
@@ -72,7 +72,7 @@ impl Choice {
 
     /// Fails over from an unresponsive target to the other node. Returns whether to send at once, which is `false` once
     /// both have been tried.
-    pub(super) fn pass_over(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) -> bool {
+    pub(super) fn pass_over(&mut self, room: &VirtualRoomId, turn: &EventContext<'_>) -> bool {
         let owners = turn.owners(room);
         if turn.config.mutations.keep_to_relay() {
             return false;
@@ -84,7 +84,7 @@ impl Choice {
     }
 
     /// Switches from a target that does not know the room to the other node. Returns `false` if neither knows it.
-    pub(super) fn unknown(&mut self, room: &VirtualRoomId, turn: &Turn<'_>) -> bool {
+    pub(super) fn unknown(&mut self, room: &VirtualRoomId, turn: &EventContext<'_>) -> bool {
         if let Some(target) = self.target.take() {
             self.without.push(target);
         }

@@ -20,7 +20,7 @@ pub(super) enum Lane {
 
 /// The transient frames of one client.
 #[derive(Debug, Default)]
-pub(super) struct Unstored {
+pub(super) struct TransientQueue {
     relayed: VecDeque<Bytes>,
     streams: VecDeque<Bytes>,
     bytes: usize,
@@ -30,7 +30,7 @@ fn counted_bytes(frame: &Bytes) -> usize {
     frame.len().max(FRAME_BYTES_MIN)
 }
 
-impl Unstored {
+impl TransientQueue {
     /// Queues a frame, and returns the number dropped to stay within the limit. A single frame may have any size.
     pub(super) fn push(&mut self, lane: Lane, frame: Bytes, limit_bytes: usize) -> u64 {
         self.bytes += counted_bytes(&frame);
@@ -79,7 +79,7 @@ mod tests {
 
     /// Pushes one-byte frames into a queue for three, and returns the remaining ones in sending order.
     fn left_of(pushed: &[(Lane, u8)]) -> Vec<u8> {
-        let mut unstored = Unstored::default();
+        let mut unstored = TransientQueue::default();
         let mut dropped = 0;
         for (lane, byte) in pushed {
             dropped += unstored.push(*lane, Bytes::from(vec![*byte]), 3 * FRAME_BYTES_MIN);
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn one_frame_may_be_larger_than_the_limit() {
-        let mut unstored = Unstored::default();
+        let mut unstored = TransientQueue::default();
         assert_eq!(unstored.push(Lane::Stream, Bytes::from(vec![0; 2_000]), 1_000), 0);
         assert_eq!(unstored.push(Lane::Stream, Bytes::from(vec![0; 200]), 1_000), 1);
         assert_eq!(unstored.bytes(), 200);
