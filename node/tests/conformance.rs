@@ -39,7 +39,7 @@ const TESTS_AT_ONCE: usize = 6;
 
 /// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix `full_`.
 const DEFAULT_MATRIX: [(&str, &str); 4] = [
-    ("sqlite-1", "thrift"),
+    ("sqlite-3", "thrift"),
     ("federated-1", "json"),
     ("postgresql-3", "thrift"),
     ("mariadb-3", "json"),
