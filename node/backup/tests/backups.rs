@@ -315,8 +315,8 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
-async fn full_bucket_holds_backups_and_attachments() {
+#[ignore = "needs a server"]
+async fn bucket_holds_backups_and_attachments() {
     let (server, mut source, mut target) = (
         Seaweed::start().unwrap(),
         Site::new("old", 1),

@@ -122,8 +122,8 @@ async fn full_commits_wait_for_a_standby_behind_a_pooler() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
-async fn full_commits_wait_for_a_semi_synchronous_replica() {
+#[ignore = "needs a server"]
+async fn commits_wait_for_a_semi_synchronous_replica() {
     let mut server = Server::start(Kind::MariaDb).unwrap();
     let plugin = is_mysql().then_some("--plugin-load-add=semisync_master.so");
     let options: Vec<&str> = ["--log-bin=binlog", "--server-id=1"]

@@ -231,10 +231,9 @@ async fn full_mariadb_is_restored_to_sqlite() {
 on_every_engine!(
     snapshot_waits_for_writes_in_progress_and_ignores_later_ones,
     unfinished_restore_is_never_served_and_can_be_taken_over,
-    #[ignore = "slow"]
-    full_snapshot_holds_a_prefix_of_ordered_writes,
-    #[ignore = "slow"]
-    full_snapshot_outlasts_the_idle_timeout_of_the_pool,
+    snapshot_holds_a_prefix_of_ordered_writes,
+    #[ignore = "needs a server"]
+    snapshot_outlasts_the_idle_timeout_of_the_pool,
 );
 
 async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: Engine) {
@@ -268,7 +267,7 @@ async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: En
     assert_eq!(snapshot.read().await.unwrap(), None);
 }
 
-async fn full_snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
+async fn snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
     snapshots_hold_prefixes(&Databases::new(engine, 3).await).await;
 }
 
@@ -323,7 +322,7 @@ async fn full_backup_and_restore_work_through_pgbouncer() {
     .await;
 }
 
-async fn full_snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
+async fn snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
     let databases = Databases::new(engine, 1).await;
     let store = databases.found().await;
     put(&store, &databases.even(), "token").await;

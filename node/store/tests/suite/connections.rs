@@ -310,8 +310,8 @@ async fn host_list_of_a_single_primary_mysql_server_is_accepted() {
 
 /// Uses a server of its own, because the lock covers all databases.
 #[tokio::test]
-#[ignore = "slow"]
-async fn full_migration_waits_for_the_lock_of_a_released_node_and_always_releases_it() {
+#[ignore = "needs a server"]
+async fn migration_waits_for_the_lock_of_a_released_node_and_always_releases_it() {
     let server = Server::start(Kind::MariaDb).unwrap();
     let name = server.create_database().unwrap();
     let fresh = Fresh {
@@ -348,8 +348,8 @@ async fn full_migration_waits_for_the_lock_of_a_released_node_and_always_release
 }
 
 #[tokio::test]
-#[ignore = "slow"]
-async fn full_idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
+#[ignore = "needs a server"]
+async fn idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
     let fresh = Fresh::new(Engine::MariaDb).await;
     let proxy = Proxy::start(fresh.port()).unwrap();
     let (database, pair) = with_friends(&fresh.dsn_through(proxy.port()), patient(1)).await;

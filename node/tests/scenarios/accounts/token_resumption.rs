@@ -181,8 +181,7 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_renewed_session_resumes_after_a_network_change() {
+async fn renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
@@ -195,8 +194,7 @@ async fn full_renewed_session_resumes_after_a_network_change() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
+async fn session_on_a_frozen_node_ends_after_a_takeover() {
     let it = start(
         2,
         "token_resume_seconds = 30\nper_account_max = 9\nper_device_class_max = 9",

@@ -309,8 +309,8 @@ async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
+#[ignore = "needs a server"]
+async fn copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
     let (s3, mut sites) = (Seaweed::start().unwrap(), Deployment::default());
     sites.adopt(site().with_attachments(""));
     sites.adopt(site().with_s3(&s3));
@@ -332,7 +332,7 @@ async fn full_copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_retirement_waits_for_a_message_that_is_owed_but_not_for_expired_ones() {
+async fn retirement_waits_for_a_message_that_is_owed_but_not_for_expired_ones() {
     let mut west = site().with_attachments("sweep_interval_seconds = 1");
     west.extra = "[storage.retention]\nentries_per_conversation_max = 1\ninterval_seconds = 1\n".to_owned();
     let (mut sites, mut alice, _) = Box::pin(before_west_joins(site().with_attachments(""), west)).await;
@@ -384,8 +384,7 @@ async fn retiring_with_a_lost_file() -> (Deployment, Alice, [Sent; 2]) {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_retirement_waits_for_earlier_files_and_names_what_stops_them() {
+async fn retirement_waits_for_earlier_files_and_names_what_stops_them() {
     let (mut sites, mut alice, [kept, lost]) = retiring_with_a_lost_file().await;
     alice.revoke(&lost).await;
     sites.until_peer(WEST, EAST, "Retired").await;

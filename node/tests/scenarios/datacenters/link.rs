@@ -179,7 +179,7 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_replication_begins_only_when_every_node_is_configured() {
+async fn replication_begins_only_when_every_node_is_configured() {
     let mut sites = Deployment::default();
     sites.adopt(TestCluster::start(2, &["d0", "d1"]).await);
     sites.add(1);

@@ -283,8 +283,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_sweep_returns_cursors_to_a_restored_data_center() {
+async fn sweep_returns_cursors_to_a_restored_data_center() {
     let mut deployment = Deployment::start(&[1, 1]).await;
     let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
     deployment.in_sync().await;

@@ -94,7 +94,7 @@ async fn until_stalled(owner: &mut Owner, text: &str) -> (Option<i32>, Option<i3
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
+async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     let quota = format!("quota_bytes = {}", 2 * LARGE + 1_000);
     let gamma = TestCluster::prepare(1, &["d0"]).steady().with_attachments(&quota);
     let (mut net, mut old, [mut alice, mut bob], token) = Box::pin(prepare(gamma)).await;
@@ -159,8 +159,7 @@ async fn full_files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_move_to_a_host_without_a_store_says_so_and_can_be_forced() {
+async fn move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let gamma = TestCluster::prepare(1, &["d0"]).steady();
     let (net, mut old, [mut alice, bob], _) = Box::pin(prepare(gamma)).await;
     send(&net[ALPHA], &mut alice, &bob.id, vec![1; 10]).await;

@@ -113,8 +113,7 @@ async fn account_over_its_quota_waits_alone() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_standby_charges_a_friend_but_not_its_own_user() {
+async fn standby_charges_a_friend_but_not_its_own_user() {
     let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
     let ((_, mut alice), (_, mut bob)) = (
@@ -166,8 +165,7 @@ async fn friend_cannot_pass_for_a_hosted_user() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
+async fn upgraded_standby_counts_the_older_events_of_a_friend() {
     let (mut net, token) = with_quota(&[1, 1]);
     let unheld = net[ALPHA].extra.clone();
     net[ALPHA].extra += "[upgrade]\nhold_feature_level = 2\n";
@@ -200,8 +198,7 @@ async fn full_upgraded_standby_counts_the_older_events_of_a_friend() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
+async fn retention_waits_only_for_hosted_participants_and_for_shipping() {
     let mut net = Federation::prepare(&[1, 1]);
     net[ALPHA].extra =
         "[storage.retention]\ndirect_seconds = 1\nundelivered_seconds = 86400\ninterval_seconds = 1\n"
@@ -241,8 +238,7 @@ async fn full_retention_waits_only_for_hosted_participants_and_for_shipping() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_waiting_events_arrive_once_retention_frees_space() {
+async fn waiting_events_arrive_once_retention_frees_space() {
     let (mut net, owner, texts) = Box::pin(exceed_quota()).await;
     net[ALPHA].extra += &retention(2);
     net[ALPHA].write_configs();
@@ -258,7 +254,7 @@ async fn full_waiting_events_arrive_once_retention_frees_space() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
+async fn expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
     let mut net = Federation::prepare(&[1, 1, 1, 1]);
     for site in [ALPHA, BETA] {
         net[site].extra = retention(1);
@@ -320,8 +316,7 @@ async fn full_expired_messages_neither_return_nor_block_a_standby_or_a_new_membe
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_restored_host_fetches_cursors_from_the_other_host() {
+async fn restored_host_fetches_cursors_from_the_other_host() {
     let mut net = Federation::start(&[1, 1]).await;
     let ((owner, mut alice), (_, mut bob)) = (
         join(&net, ALPHA, "alice", ALICE).await,

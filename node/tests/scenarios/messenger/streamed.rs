@@ -334,8 +334,7 @@ async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn full_pieces_reach_another_data_center() {
+async fn pieces_reach_another_data_center() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {
         DEVICES.clone_into(&mut deployment[site].extra);

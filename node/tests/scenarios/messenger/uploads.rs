@@ -145,8 +145,8 @@ async fn upload_resumes_on_another_node_and_leaves_one_file() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_upload_resumes_on_s3_and_leaves_one_object() {
+#[ignore = "needs a server"]
+async fn upload_resumes_on_s3_and_leaves_one_object() {
     let s3 = Seaweed::start().unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_s3(&s3);
     cluster.run_all().await;

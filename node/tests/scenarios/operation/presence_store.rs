@@ -270,8 +270,8 @@ async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_an_unresponsive_redis_times_out() {
+#[ignore = "needs a server"]
+async fn an_unresponsive_redis_times_out() {
     let redis = Redis::start(&[]).unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
     cluster.use_redis(&redis.url());
@@ -287,8 +287,8 @@ async fn full_an_unresponsive_redis_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
+#[ignore = "needs a server"]
+async fn tls_verifies_the_server_and_a_changed_url_is_followed() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let directory = cluster.directory.path().to_owned();
     cluster.authority.write_server(&directory, "127.0.0.1", false);
@@ -348,8 +348,8 @@ async fn full_a_rolling_update_switches_stores_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_nodes_with_different_stores_find_each_others_sessions() {
+#[ignore = "needs a server"]
+async fn nodes_with_different_stores_find_each_others_sessions() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 4).await;
     let cluster = &mut chat.admin.cluster;

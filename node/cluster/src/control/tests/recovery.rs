@@ -142,7 +142,7 @@ fn unreachable_voters_need_force_and_join_the_new_group_when_they_return() {
 
 #[test]
 #[ignore = "slow"]
-fn full_interrupted_recovery_is_repeated_without_losing_state() {
+fn interrupted_recovery_is_repeated_without_losing_state() {
     let mut cluster = Cluster::with_state();
     cluster.lose_volumes(&[1, 2]);
     cluster.until(0, |status| matches!(status.quorum, Some(Quorum::Lost { .. })));
@@ -166,7 +166,7 @@ fn full_interrupted_recovery_is_repeated_without_losing_state() {
 
 #[test]
 #[ignore = "slow"]
-fn full_follower_of_a_leader_without_quorum_reports_no_leader() {
+fn follower_of_a_leader_without_quorum_reports_no_leader() {
     let mut cluster = Cluster::formed(5, 5);
     let leader = cluster.leader();
     for offset in 2..5 {

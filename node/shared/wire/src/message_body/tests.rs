@@ -55,7 +55,7 @@ fn a_list_of_targets_is_dropped() {
 
 #[test]
 #[ignore = "slow"]
-fn full_all_maps_are_measured_together_and_a_stored_message_is_not_measured_again() {
+fn all_maps_are_measured_together_and_a_stored_message_is_not_measured_again() {
     const ENTRIES: usize = 330_000;
     let keys = || (0..ENTRIES).map(|number| format!("{number:x}"));
     let message = TimMessage {

@@ -13,8 +13,7 @@ use super::*;
 on_every_engine!(
     usage_follows_events_through_upgrade_erasure_expiry_and_removal,
     expired_events_are_relayed_with_proofs_that_erase_nothing_else,
-    #[ignore = "slow"]
-    full_older_events_are_counted_as_if_stored_at_level_3,
+    older_events_are_counted_as_if_stored_at_level_3,
 );
 
 async fn raise_level(cluster: &Cluster) {
@@ -226,7 +225,7 @@ async fn expired_event_erases_no_other_of_its_group() {
     assert_eq!(bodies(&beta.log(chat).await), [None; 5]);
 }
 
-async fn full_older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
+async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
     let ([older, beta, _], fresh) = clusters(engine).await;
     let empty = Fresh::new(Engine::Sqlite).await;
     let (newer, (alice, bob)) = (Cluster::open(&empty, ALPHA).await, users());

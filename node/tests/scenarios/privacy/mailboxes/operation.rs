@@ -126,7 +126,7 @@ async fn is_as_filled(cluster: &TestCluster, page: &TimMailbox) -> Visitor {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
+async fn entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
     let mut source = TestCluster::start(1, &["d0", "d1"]).await;
     let mut alice = account(&source).await;
     let mut visitor = Visitor::connect(&source, 0).await;

@@ -68,7 +68,7 @@ async fn while_stalled<T>(
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_stalled_cluster_of_a_contact_does_not_lock_the_device() {
+async fn stalled_cluster_of_a_contact_does_not_lock_the_device() {
     let net = Federation::start(&[1, 1]).await;
     let mut alice = Box::pin(first_device(&net, ALPHA, "alice", &RecoveryKey::generate())).await;
     let mut bob = Box::pin(first_device(&net, BETA, "bob", &RecoveryKey::generate())).await;
