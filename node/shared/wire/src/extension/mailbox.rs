@@ -76,7 +76,7 @@ wire_struct! {
     pub struct TimMailboxEntry {
         /// An opaque value that covers this entry and all earlier ones.
         required 1 "position" position: Bytes,
-        /// What was put.
+        /// The data from `put`.
         required 2 "data" data: Bytes,
     }
 }

@@ -9,7 +9,7 @@ wire_struct! {
     pub struct TimError {
         /// The reason, as a number of four digits.
         optional 1 "code" code: i32,
-        /// For people.
+        /// A human-readable description.
         optional 2 "info" info: String,
     }
 }
@@ -20,9 +20,9 @@ wire_struct! {
     pub struct TimAck {
         /// Whether it succeeded.
         required 1 "ok" ok: bool,
-        /// The command it answers.
+        /// The command that it responds to.
         required 2 "timType" tim_type: i8,
-        /// Why not.
+        /// The reason for a failure.
         optional 3 "error" error: TimError,
         /// A first number.
         optional 4 "t" t: i64,

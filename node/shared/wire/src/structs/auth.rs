@@ -15,7 +15,7 @@ wire_struct! {
         optional 2 "pwd" pwd: String,
         /// Namespace of the name.
         optional 3 "domain" domain: String,
-        /// Free text about the device.
+        /// A free-form description of the device.
         optional 4 "resource" resource: String,
         /// Class of the device.
         optional 5 "termtyp" termtyp: i8,

@@ -13,13 +13,14 @@ wire_struct! {
     pub struct TimMessage {
         /// 1 from the system to an account, 2 between two accounts, 3 into a room.
         required 1 "msType" ms_type: i8,
-        /// 1 a message, 2 takes one back, 3 burns one, 4 a notice, 5 only for who is online, 20 edits one, 21 reacts to one, 31 to 127 an application's own.
+        /// 1 message, 2 revoke, 3 burn, 4 notice, 5 transient (online sessions only), 20 edit, 21 reaction, 31 to 127
+        /// application-defined.
         required 2 "odType" od_type: i8,
-        /// The same in every copy; the client's own when it gave one.
+        /// The same in every copy. It is the client's own ID if the client set one.
         optional 3 "id" id: i64,
         /// Its number in the conversation, given by the server.
         optional 4 "mid" mid: i64,
-        /// Of a notice: the `rtype` of command 41 that it is about.
+        /// For a notice, the `rtype` of command 41 that caused it.
         optional 5 "bnType" bn_type: i32,
         /// Sender, filled in by the server.
         optional 6 "fromTid" from_tid: Tid,
@@ -31,7 +32,7 @@ wire_struct! {
         optional 9 "dataBinary" data_binary: Bytes,
         /// Text of the body.
         optional 10 "dataString" data_string: String,
-        /// Whether it waited for its receiver and came in a batch (17).
+        /// Whether it was delivered in a batch of offline messages (command 17).
         optional 11 "isOffline" is_offline: bool,
         /// Unix nanoseconds, given by the server.
         optional 12 "timestamp" timestamp: i64,
@@ -43,7 +44,7 @@ wire_struct! {
         optional 15 "extend" extend: BTreeMap<String, String>,
         /// For applications.
         optional 16 "extra" extra: BTreeMap<String, Bytes>,
-        /// Internal to the reference server; whatever a client sends here is dropped.
+        /// Internal to upstream tim. A client's value is dropped.
         optional 17 "ToList" to_list: Vec<String>,
     }
 }

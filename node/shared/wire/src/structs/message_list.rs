@@ -7,7 +7,7 @@ wire_struct! {
     /// A batch of offline messages, or a page of history.
     #[derive(Debug)]
     pub struct TimMessageList {
-        /// Random in offline batches; in history how many frames of the answer follow, absent in the last.
+        /// Random in offline batches. In history, the number of frames that follow; absent in the last.
         optional 1 "id" id: i64,
         /// The messages.
         optional 2 "messageList" message_list: Vec<TimMessage>,

@@ -13,9 +13,9 @@ wire_struct! {
     pub struct TimPresence {
         /// Random, filled in by the server.
         optional 1 "id" id: i64,
-        /// The last session has ended; only the server says so.
+        /// The account's last session has ended. Only the server sets it.
         optional 2 "offline" offline: bool,
-        /// 1 asks for the other's presence, 2 answers, by convention.
+        /// By convention, 1 requests the receiver's presence and 2 responds.
         optional 3 "subStatus" sub_status: i8,
         /// Sender, filled in by the server.
         optional 4 "fromTid" from_tid: Tid,

@@ -10,9 +10,9 @@ wire_struct! {
     /// A room.
     #[derive(Debug)]
     pub struct TimRoomBean {
-        /// Who made it.
+        /// The founder's account.
         optional 1 "founder" founder: String,
-        /// Who may manage it.
+        /// The managers' accounts.
         optional 2 "managers" managers: Vec<String>,
         /// Picture.
         optional 3 "cover" cover: String,
@@ -24,7 +24,7 @@ wire_struct! {
         optional 6 "gtype" gtype: i8,
         /// For applications.
         optional 7 "kind" kind: i64,
-        /// When it was made.
+        /// Creation time.
         optional 8 "createtime" create_time: i64,
         /// For applications.
         optional 9 "extend" extend: BTreeMap<String, String>,

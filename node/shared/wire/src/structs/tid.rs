@@ -13,7 +13,7 @@ wire_struct! {
         required 1 "node" node: String,
         /// Namespace of the login.
         optional 2 "domain" domain: String,
-        /// Free text about the device.
+        /// A free-form description of the device.
         optional 3 "resource" resource: String,
         /// Class of the device.
         optional 4 "termtyp" termtyp: i8,

@@ -16,13 +16,13 @@ wire_struct! {
         optional 2 "nickName" nick_name: String,
         /// Birthday; the name on the wire is misspelled and stays so.
         optional 4 "brithday" birthday: String,
-        /// Gender, as applications agree.
+        /// Application-defined gender code.
         optional 5 "gender" gender: i8,
         /// Picture.
         optional 6 "cover" cover: String,
         /// Region.
         optional 7 "area" area: String,
-        /// When the account was made.
+        /// The account's creation time.
         optional 8 "createtime" create_time: i64,
         /// Pictures.
         optional 9 "photoTidAlbum" photo_tid_album: Vec<String>,
