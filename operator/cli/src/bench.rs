@@ -81,7 +81,8 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
     terminal.message(format!("{} · {}", place.shown, describe(arguments)));
-    if std::env::current_exe().is_ok_and(|path| path.ends_with("local/tim")) {
+    // Only `cargo tim` enables this feature.
+    if cfg!(feature = "test-features") {
         terminal.message(
             "`cargo tim` is not optimised. For benchmarks, run `up` and `bench` with `cargo tim-release`.",
         );
