@@ -14,7 +14,9 @@ const NAME: &str = "tim-node";
 /// # Errors
 /// The binary is missing, or the build fails.
 pub(in crate::verbs) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf> {
-    let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
+    // On macOS, the path is that of the symbolic link by which the CLI was started.
+    let own = std::env::current_exe().and_then(std::fs::canonicalize);
+    let own = own.map_err(|error| Failure::unexpected(&error))?;
     let folder = own.parent().unwrap_or_else(|| Path::new("."));
     if runs_through_cargo() && !built_already {
         build(terminal, folder)?;
