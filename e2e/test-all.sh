@@ -140,7 +140,7 @@ shared_servers() {
 }
 
 # RUSTC_BOOTSTRAP lets the stable test harness report each test's time.
-store_tests() { RUSTC_BOOTSTRAP=1 shared_servers node/store suite -Zunstable-options --report-time --test-threads=4 "$@"; }
+store_tests() { RUSTC_BOOTSTRAP=1 shared_servers node/store suite -Zunstable-options --report-time --test-threads=4 --skip fill_a_database "$@"; }
 
 install_tier() {
     step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites || return

@@ -1,4 +1,5 @@
 //! Checks the relative links of all Markdown pages.
+#![allow(clippy::unwrap_used, reason = "a test")]
 
 use regex::Regex;
 use std::path::{Path, PathBuf};

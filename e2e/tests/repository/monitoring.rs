@@ -64,7 +64,7 @@ async fn render(file: &str, values: Value) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs promtool: e2e/test-all.sh tests"]
+#[ignore = "needs promtool: e2e/test-all.sh processes"]
 async fn alerts_fire_on_faults_and_not_during_maintenance() {
     expect("promtool", &["test", "rules", RULE_TESTS], None)
         .await
@@ -90,7 +90,7 @@ fn every_alert_has_a_runbook_and_a_firing_test() {
 }
 
 #[tokio::test]
-#[ignore = "needs Helm and promtool: e2e/test-all.sh tests"]
+#[ignore = "needs Helm and promtool: e2e/test-all.sh processes"]
 async fn values_override_and_scope_the_rules() {
     let values = json!({
         "watchNamespaces": ["a", "b"],
@@ -141,7 +141,7 @@ async fn values_override_and_scope_the_rules() {
 }
 
 #[tokio::test]
-#[ignore = "needs Helm: e2e/test-all.sh tests"]
+#[ignore = "needs Helm: e2e/test-all.sh processes"]
 async fn invalid_monitoring_values_are_rejected() {
     for (alerts, error) in [
         (
@@ -177,7 +177,7 @@ async fn invalid_monitoring_values_are_rejected() {
 
 /// `helm upgrade --reuse-values` omits the defaults of sections that the installed chart did not have.
 #[tokio::test]
-#[ignore = "needs Helm: e2e/test-all.sh tests"]
+#[ignore = "needs Helm: e2e/test-all.sh processes"]
 async fn chart_renders_without_the_monitoring_sections() {
     let values = json!({"podMonitor": null, "prometheusRule": null, "grafanaDashboard": null});
     let output = template(&values, &[]).await;
@@ -185,7 +185,7 @@ async fn chart_renders_without_the_monitoring_sections() {
 }
 
 #[tokio::test]
-#[ignore = "needs Helm: e2e/test-all.sh tests"]
+#[ignore = "needs Helm: e2e/test-all.sh processes"]
 async fn pod_monitor_follows_the_watched_namespaces_and_tls() {
     let all = render("podmonitor", json!({"podMonitor": {"enabled": true}})).await;
     assert_eq!(all["spec"]["namespaceSelector"], json!({"any": true}));
@@ -203,7 +203,7 @@ async fn pod_monitor_follows_the_watched_namespaces_and_tls() {
 }
 
 #[tokio::test]
-#[ignore = "needs Helm: e2e/test-all.sh tests"]
+#[ignore = "needs Helm: e2e/test-all.sh processes"]
 async fn config_map_holds_the_dashboard_for_the_sidecar() {
     let default = render("dashboard", json!({"grafanaDashboard": {"enabled": true}})).await;
     assert_eq!(default["metadata"]["labels"]["grafana_dashboard"], "1");

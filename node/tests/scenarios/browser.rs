@@ -242,13 +242,13 @@ async fn converse(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Chromium and Playwright: e2e/test-all.sh install tests"]
+#[ignore = "needs Chromium and Playwright: e2e/test-all.sh install processes"]
 async fn playwright() {
     run_playwright(["--grep-invert=full_", "--output=test-results/default"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Chromium and Playwright: e2e/test-all.sh install tests"]
+#[ignore = "needs Chromium and Playwright: e2e/test-all.sh install processes"]
 async fn full_playwright() {
     run_playwright(["--grep=full_", "--output=test-results/full"]).await;
 }

@@ -201,7 +201,7 @@ fn program(variable: &str, otherwise: &str) -> Command {
 }
 
 #[tokio::test]
-#[ignore = "needs Node and its package ws; run by e2e/test-all.sh tests"]
+#[ignore = "needs Node and its package ws; run by e2e/test-all.sh processes"]
 async fn javascript() {
     is_a_client("javascript", || {
         let mut command = program("TIM_TEST_NODE", "node");
@@ -212,7 +212,7 @@ async fn javascript() {
 }
 
 #[tokio::test]
-#[ignore = "needs Python and its package websockets; run by e2e/test-all.sh tests"]
+#[ignore = "needs Python and its package websockets; run by e2e/test-all.sh processes"]
 async fn python() {
     is_a_client("python", || {
         let mut command = program("TIM_TEST_PYTHON", "python3");
@@ -223,7 +223,7 @@ async fn python() {
 }
 
 #[tokio::test]
-#[ignore = "needs Go; run by e2e/test-all.sh tests"]
+#[ignore = "needs Go; run by e2e/test-all.sh processes"]
 async fn go() {
     is_a_client("go", || {
         let mut command = program("TIM_TEST_GO", "go");
@@ -234,7 +234,7 @@ async fn go() {
 }
 
 #[tokio::test]
-#[ignore = "needs the built example; run by e2e/test-all.sh tests"]
+#[ignore = "needs the built example; run by e2e/test-all.sh processes"]
 async fn rust() {
     is_a_client("rust", || {
         Command::new(Path::new(env!("CARGO_BIN_EXE_tim-node")).with_file_name("examples/client"))
@@ -243,7 +243,7 @@ async fn rust() {
 }
 
 #[tokio::test]
-#[ignore = "needs Python; run by e2e/test-all.sh tests"]
+#[ignore = "needs Python; run by e2e/test-all.sh processes"]
 async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     let (cluster, port) = (
         TestCluster::prepare(1, &["d0"]),

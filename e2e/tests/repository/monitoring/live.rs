@@ -294,7 +294,7 @@ async fn check(prometheus: &Prometheus, queries: &mut Vec<Query>) -> Result<Vec<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Helm, Prometheus, Redis and the built binaries: e2e/test-all.sh tests"]
+#[ignore = "needs Helm, Prometheus, Redis and the built binaries: e2e/test-all.sh processes"]
 async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     let mocks = start_mocks().await?;
     let redis = Redis::start(&[])?;

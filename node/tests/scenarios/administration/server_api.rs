@@ -284,10 +284,7 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
     let nobody = vec![(1, Value::I64(1)), proxied[1].clone()];
     assert_eq!(client.refused("ProxyMessage", only(nobody)), 4106);
     let again = message(vec![(7, (&bob).into()), (11, "once more".into())]);
-    client.done(
-        "ProxyMessage",
-        only(vec![(1, Value::I64(connection)), (2, again)]),
-    );
+    client.done("ProxyMessage", only(vec![proxied[0].clone(), (2, again)]));
     of_bob.message().await;
     let mut pulled = |mid: i64, time_ns: i64, limit: i64| {
         let mut arguments = texts(&[&alice, DOMAIN, &bob]);

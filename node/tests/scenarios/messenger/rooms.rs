@@ -91,12 +91,8 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         204
     );
     let join = async |account: &str, link: &Value| {
-        it.api(
-            "POST",
-            &format!("/accounts/{account}/links"),
-            json!({"token": link["token"]}),
-        )
-        .await
+        let path = format!("/accounts/{account}/links");
+        it.api("POST", &path, json!({"token": link["token"]})).await
     };
     assert_eq!(join(&carol, &valid).await, (200, json!({"room": room})));
     for link in [revoked, short, json!({"token": "x"})] {

@@ -72,7 +72,7 @@ async fn history(encryption: &Encryption, chat: &Chat) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs python3-olm, python3-nacl and python3-websockets; run by e2e/test-all.sh tests"]
+#[ignore = "needs python3-olm, python3-nacl and python3-websockets; run by e2e/test-all.sh processes"]
 async fn libolm_client_interoperates_with_the_rust_client() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     cluster.extra += "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
