@@ -13,10 +13,10 @@ mod support;
 /// Makes a test for one node and one for three out of an asynchronous function that takes their number.
 /// The single-node variant exercises a subset of the same code.
 macro_rules! on_one_node_and_on_three {
-    ($($test:ident),+ $(,)?) => {
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod full_one_node { $(#[tim_macros::scenario] #[ignore = "slow"]
             async fn $test() { super::$test(1).await; })+ }
-        mod three_nodes { $(#[tim_macros::scenario]
+        mod three_nodes { $(#[tim_macros::scenario] $(#[$attribute])*
             async fn $test() { super::$test(3).await; })+ }
     };
 }
@@ -24,14 +24,15 @@ macro_rules! on_one_node_and_on_three {
 /// Makes two tests out of each asynchronous function: `embedded` in process, and `$name` on processes with Redis as the
 /// presence store. `test(3)` passes a number of nodes, and makes only the second.
 macro_rules! on_redis {
-    (@embedded $test:ident) => {
+    (@embedded $(#[$attribute:meta])* $test:ident) => {
         #[tim_macros::scenario]
+        $(#[$attribute])*
         async fn embedded() { super::$test().await; }
     };
     (@embedded $test:ident $nodes:literal) => {};
-    ($name:ident: $($test:ident $(($nodes:literal))?),+ $(,)?) => {
+    ($name:ident: $($(#[$attribute:meta])* $test:ident $(($nodes:literal))?),+ $(,)?) => {
         $(mod $test {
-            on_redis!(@embedded $test $($nodes)?);
+            on_redis!(@embedded $(#[$attribute])* $test $($nodes)?);
 
             #[test]
             #[ignore = "needs Redis"]

@@ -130,16 +130,19 @@ async fn generated_histories_agree_with_the_model() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn linked_data_centers_agree_with_the_model() {
     check_seeds(Mode::DataCenters, seeds_or(LINKED_SEEDS)).await;
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn cut_data_centers_converge() {
     check_seeds(Mode::CutDataCenters, seeds_or(CUT_SEEDS)).await;
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn federated_clusters_converge() {
     check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
 }

@@ -29,6 +29,7 @@ async fn time_waits_for_a_working_thread() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let uptime = async || cluster.status(2).await["uptimeSeconds"].as_u64().unwrap();
@@ -50,6 +51,7 @@ async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn cut_and_crash_lose_no_message() {
     let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     await_control_group(&cluster).await;

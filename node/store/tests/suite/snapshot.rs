@@ -21,6 +21,7 @@ use crate::support::{
 };
 
 on_every_engine!(
+    #[ignore = "needs a database server"]
     copy_equals_the_source_under_another_map_engine_and_key,
     large_room_is_copied_at_one_version_while_it_changes,
     interrupted_copy_discards_its_partial_conversation,

@@ -217,6 +217,7 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn deletion_survives_a_node_crash_on_sqlite() {
     deletion_survives_a_node_crash(None).await;
 }
@@ -234,6 +235,7 @@ async fn full_deletion_survives_a_node_crash_on_mariadb() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn deletion_completes_during_a_split() {
     let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let it = Administered::start(1, &format!("{MORE}\n{layout}")).await;

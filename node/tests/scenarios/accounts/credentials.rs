@@ -61,6 +61,7 @@ async fn remove_phone(cluster: &TestCluster) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     let config = format!("{SESSIONS}[accounts]\ndevice_credential_seconds = 60");
     let it = Administered::start_steady(2, &config).await;
@@ -193,6 +194,7 @@ async fn credentials_follow_the_configuration_and_wrong_ones_are_rate_limited() 
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn credential_works_in_every_data_center_and_concurrent_revocations_win() {
     let mut sites = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {

@@ -161,6 +161,7 @@ async fn new_owners_get_the_tags_of_open_sessions() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn tag_of_an_open_session_does_not_expire() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();

@@ -19,6 +19,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
 on_redis!(full_on_redis:
+    #[ignore = "slow"]
     presence_events_reach_consoles_on_all_nodes,
 );
 

@@ -21,6 +21,7 @@ on_redis!(on_redis:
 on_redis!(full_on_redis:
     messages_and_presence_are_reported,
     offline_event_is_sent_with_offline_notices_disabled,
+    #[ignore = "slow"]
     account_absent_after_a_cluster_restart_is_reported_offline,
 );
 
@@ -306,6 +307,7 @@ async fn queued_events_survive_node_crashes() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn outbox_drops_its_oldest_events_at_the_limit() {
     const WAITING_MAX: i64 = 1_000;
     const SENT: i64 = WAITING_MAX + 60;

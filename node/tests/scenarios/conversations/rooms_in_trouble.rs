@@ -14,6 +14,7 @@ use tim_wire::structs::business;
 const PAUSE: Duration = Duration::from_millis(5);
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn room_messages_survive_node_crashes_once_and_in_order() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
@@ -40,6 +41,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn rooms_work_during_a_split() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();

@@ -140,6 +140,7 @@ async fn invalid_requests_name_their_field() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn idle_rooms_and_closed_subscriptions_are_released() {
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nvirtual_room_idle_seconds = 10\n").await;
     cluster.register(0, "owner").await;

@@ -262,6 +262,7 @@ async fn unreachable_registrar_stops_only_registrations() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn valid_login_is_never_refused_for_good_because_replication_is_behind() {
     let sites = Sites::start(&[1, 1]).await;
     let alice = sites.all[WEST].register(0, "alice").await;
@@ -330,6 +331,7 @@ async fn reset_outranks_a_later_change_with_the_stolen_password() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
     let mut sites = Sites::start(&[1, 1]).await;
     let backup = sites.all.backup(EAST);

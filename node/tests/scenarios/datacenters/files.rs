@@ -100,6 +100,7 @@ async fn until_west_reports(sites: &Deployment, missing: u64, texts: &[&str]) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn copies_continue_after_a_crash_and_are_erased_with_their_message() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {

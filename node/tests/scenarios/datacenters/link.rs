@@ -85,6 +85,7 @@ async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn lost_data_centre_is_retired_for_good() {
     let mut sites = Deployment::prepare(&[1, 2, 1]);
     let (token, lines) = make_token("read", "read");

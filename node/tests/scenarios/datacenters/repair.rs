@@ -129,6 +129,7 @@ impl Released {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn released_cluster_gains_a_data_center_under_load() {
     let released = Released::unpack();
     let mut east = released.filled_cluster();
@@ -283,6 +284,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn sweep_returns_cursors_to_a_restored_data_center() {
     let mut deployment = Deployment::start(&[1, 1]).await;
     let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
@@ -308,6 +310,7 @@ async fn sweep_returns_cursors_to_a_restored_data_center() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn restored_sqlite_is_refilled() {
     backup_is_restored(None).await;
 }

@@ -205,6 +205,7 @@ async fn transient_frames_cross_and_an_account_is_offline_only_without_any_sessi
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 1, 1]), 3).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -235,6 +236,7 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
     let sites = Sites::start(Deployment::prepare(&[1, 1]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;

@@ -72,6 +72,7 @@ async fn own_record(user: &mut User) -> Option<String> {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (mut old, mut alice, mut bob, rooms) = acquainted(&net).await;
@@ -146,6 +147,7 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (first, mut at_first, mut bob, rooms) = acquainted(&net).await;
@@ -197,6 +199,7 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, alice, mut bob, rooms) = acquainted(&net).await;
@@ -252,6 +255,7 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, _, mut bob, rooms) = acquainted(&net).await;

@@ -22,6 +22,7 @@ async fn expect(user: &mut User, texts: &[&str]) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;

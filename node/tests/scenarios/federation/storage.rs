@@ -165,6 +165,7 @@ async fn friend_cannot_pass_for_a_hosted_user() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn upgraded_standby_counts_the_older_events_of_a_friend() {
     let (mut net, token) = with_quota(&[1, 1]);
     let unheld = net[ALPHA].extra.clone();

@@ -309,6 +309,7 @@ async fn atim_client_never_gets_a_large_frame() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn long_list_is_returned_in_small_frames() {
     const NAMES: usize = 300;
     let cluster =

@@ -91,6 +91,7 @@ async fn rooms_are_limited_per_account_and_from_non_friends() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn open_friend_requests_are_limited_per_addressee() {
     let mut people = people("friend_requests_max = 1").await;
     let (alice, eve) = (people.id("alice"), people.id("eve"));

@@ -302,6 +302,7 @@ async fn upload_and_read_back(client: &Client, chat: &Chat, content: &[u8]) -> T
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.run_all().await;

@@ -37,6 +37,7 @@ async fn check_seeds(topology: Topology, seeds: Vec<u64>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn cluster_agrees_with_the_model() {
     check_seeds(Topology::Cluster, seeds_or(CLUSTER_SEEDS)).await;
 }

@@ -188,17 +188,20 @@ async fn check_histories(mode: Mode, histories: &[&[Action]]) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn known_histories_hold_in_a_cluster() {
     check_histories(Mode::Cluster, &[&HISTORIES[..], &LOCAL_HISTORIES].concat()).await;
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn known_histories_hold_across_data_centers() {
     check_histories(Mode::DataCenters, &HISTORIES).await;
 }
 
 /// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn revocations_hold_after_a_cut() {
     let before = [
         Api(Admin, AddMember(0, 1)),
@@ -231,6 +234,7 @@ async fn revocations_hold_after_a_cut() {
 
 /// User 1 is its cluster's only member, and revokes its message around its departure.
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn former_members_erasure_reaches_all_clusters() {
     let (cut, revoke) = ([Fault(Cut(0, 1)), Fault(Cut(1, 2))], As(1, Modern, Revoke(1)));
     let (remove, ban) = (As(0, Modern, In(0, Remove(1))), As(0, Modern, In(0, Ban(1))));

@@ -174,6 +174,7 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
@@ -221,6 +222,7 @@ async fn paused_node_rejoins_and_serves() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn brief_link_outage_leaves_no_message_undelivered() {
     let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();

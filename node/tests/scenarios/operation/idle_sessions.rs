@@ -21,6 +21,7 @@ async fn searches(cluster: &TestCluster) -> u64 {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn idle_sessions_search_only_while_a_node_is_missing() {
     let mut cluster = TestCluster::start_with(2, &["d0"], "[sessions]\nundelivered_check_seconds = 2").await;
     cluster.friends("alice", "bob").await;

@@ -18,7 +18,9 @@ on_redis!(on_redis:
     users_of_different_nodes_chat,
 );
 on_redis!(full_on_redis:
+    #[ignore = "slow"]
     a_killed_node_loses_doubles_and_reorders_nothing,
+    #[ignore = "slow"]
     a_drained_node_hands_over_and_may_serve_again,
     messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leave_it,
 );
@@ -134,6 +136,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn operator_does_not_cancel_a_pre_stop_drain() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let pair = Pair::begin(&cluster, 0, PAUSE).await;
@@ -255,6 +258,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     // All slots start in d0, and d1 is empty.

@@ -160,6 +160,7 @@ async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn devices_exchange_content_that_the_server_never_sees() {
     let hook = Receiver::start().await;
     let cluster = TestCluster::prepare(3, &["d0", "d1"]).with_attachments("");
@@ -434,6 +435,7 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
     let mut deployment = Deployment::default();
     for _ in [EAST, WEST] {

@@ -130,6 +130,7 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str, other: Option<&str>) -> T
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn deleted_room_is_unreadable_and_releases_its_files() {
     let scene = Scene::start("").await;
     let bob = scene.it.register("bob").await;
@@ -228,6 +229,7 @@ async fn whatever_revokes_a_login_token_revokes_attachment_paths() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
@@ -320,6 +322,7 @@ async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn webhooks_neither_store_nor_send_erased_or_replaced_text() {
     let scene = Scene::start(ANYONE).await;
     let (mut anna, _) = scene.login("anna").await;

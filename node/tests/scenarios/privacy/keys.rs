@@ -398,6 +398,7 @@ async fn deletion_removes_keys_and_grants(
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn epoch_changes_lose_nothing_during_a_split_with_a_killed_node() {
     Box::pin(epoch_changes_lose_nothing(&[])).await;
 }

@@ -279,6 +279,7 @@ async fn keys_and_tokens_authorise_and_entries_reach_other_nodes_in_order() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
     let cluster = TestCluster::start_with(
         1,

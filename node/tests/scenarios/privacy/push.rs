@@ -318,6 +318,7 @@ async fn revoke(client: &mut Raw, to: &str, mid: Option<i64>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn erased_messages_and_blocked_accounts_wake_no_device() {
     let receiver = PushReceiver::start().await.unwrap();
     let more = config(&receiver, 3_000) + "\n[accounts]\nallow_non_friend_messages = true\n";

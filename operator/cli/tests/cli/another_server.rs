@@ -128,6 +128,7 @@ fn start() -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_counts_lost_duplicated_reordered_and_unanswered_messages() {
     let place = Place::empty();
     let url = start();

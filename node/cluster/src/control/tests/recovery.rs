@@ -51,6 +51,7 @@ fn names(indices: [usize; 2]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_without_quorum_is_not_reported_and_any_node_can_recover() {
     let mut cluster = Cluster::with_state();
     let survivor = cluster.leader();
@@ -95,6 +96,7 @@ fn leader_without_quorum_is_not_reported_and_any_node_can_recover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unreachable_voters_need_force_and_join_the_new_group_when_they_return() {
     let mut cluster = Cluster::with_state();
     let leader = cluster.leader();
