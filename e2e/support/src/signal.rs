@@ -15,8 +15,9 @@ use crate::Progress;
 /// # Errors
 /// `kill` cannot be run, or the process does not stop.
 pub fn send_signal(process: u32, signal: &str) -> Result<bool> {
-    let status = Command::new("kill")
-        .args(["-s", signal, &process.to_string()])
+    // The shell's own `kill`: a minimal system has no such program.
+    let status = Command::new("sh")
+        .args(["-c", r#"kill -s "$0" "$1""#, signal, &process.to_string()])
         .stderr(Stdio::null())
         .status()?;
     let mut progress = Progress::start();
