@@ -40,6 +40,7 @@ pub mod repartition;
 mod running;
 pub mod socket;
 pub mod split_network;
+pub mod sqlite;
 pub mod stream;
 pub mod talking_room;
 pub mod thrift_client;

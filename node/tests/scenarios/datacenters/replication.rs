@@ -406,14 +406,8 @@ async fn ban_in_a_damaged_event_arrives_through_the_sweep() {
         .performs(business::BLOCK_ROOM_MEMBER, &room, Some(&bob.id))
         .await;
     alice.send_text_in(&room, "after the ban").await;
-    let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
-                  c.execute('UPDATE tim_event SET sealed = event WHERE seq = 4'); c.commit()";
     let file = deployment[EAST].directory.path().join("data/d0.db");
-    let status = std::process::Command::new("python3")
-        .args(["-c", script])
-        .arg(file)
-        .status();
-    assert!(status.unwrap().success());
+    crate::support::sqlite::query(&file, "UPDATE tim_event SET sealed = event WHERE seq = 4");
     deployment.heal(EAST, WEST);
     carol.skip_to_text("after the ban").await;
     eventually("the ban", async || {

@@ -33,14 +33,9 @@ fn leave_request(version: u64, hosts: &[ClusterId]) -> TimRequest {
 }
 
 /// Returns the number of a table's rows in all databases of a cluster.
-fn rows(net: &Federation, site: usize, table: &str) -> u32 {
-    let script = "import glob, sqlite3, sys; print(sum(sqlite3.connect(file, timeout=30).execute(\
-                  'SELECT COUNT(*) FROM ' + sys.argv[2]).fetchone()[0] for file in glob.glob(sys.argv[1] + '/d*.db')))";
-    let mut python = std::process::Command::new("python3");
+fn rows(net: &Federation, site: usize, table: &str) -> usize {
     let data = net[site].directory.path().join("data");
-    let output = python.args(["-c", script]).arg(data).arg(table).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap().trim().parse().unwrap()
+    crate::support::sqlite::sum(&data, &format!("SELECT COUNT(*) FROM {table}"))
 }
 
 /// Alice on alpha and Bob on beta are friends, and each has founded a room with the other. Both have written everywhere.

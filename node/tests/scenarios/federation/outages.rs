@@ -7,7 +7,6 @@ use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::{request, with_peer};
 use crate::support::repartition::{self, until_phase};
 use crate::support::{TestCluster, eventually, operator};
-use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -15,14 +14,12 @@ use tim_wire::extension::{TimRequest, op};
 
 /// Makes a stopped cluster's owed rows 31 days older.
 fn age_owed_rows(net: &Federation, site: usize) {
-    let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
-                  c.execute('UPDATE tim_owed SET since_ns = since_ns - 31 * 86400 * 1000000000'); c.commit()";
+    let sql = "UPDATE tim_owed SET since_ns = since_ns - 31 * 86400 * 1000000000";
     let file = net[site]
         .directory
         .path()
         .join(format!("data/{}.db", net[site].databases[0]));
-    let status = Command::new("python3").args(["-c", script]).arg(file).status();
-    assert!(status.unwrap().success());
+    crate::support::sqlite::query(&file, sql);
 }
 
 async fn reopen(net: &Federation, site: usize, (name, id): (&str, &str)) -> User {

@@ -8,7 +8,6 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::repartition;
 use crate::support::virtual_time::WallClock;
 use crate::support::{PATIENCE, TestCluster, operator};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
@@ -25,12 +24,6 @@ use tokio::time::{Instant, sleep};
 pub(super) const ACCOUNT: &str = "alice";
 /// A node's first expiry scan has ended this long after its start.
 const FIRST_SCAN: Duration = Duration::from_secs(92);
-/// Prints the number of mailboxes, the number of entries and their size.
-const COUNT_ROWS: &str = r#"
-import sqlite3, sys
-query = "SELECT (SELECT COUNT(*) FROM tim_mailbox), COUNT(*), COALESCE(SUM(size), 0) FROM tim_mailbox_entry"
-print([sum(column) for column in zip(*(sqlite3.connect(file, timeout=30).execute(query).fetchone() for file in sys.argv[1:]))])
-"#;
 
 /// How the limits on age are applied after days have passed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -301,17 +294,11 @@ impl Subject {
     /// Counts a cluster's mailbox rows, entry rows and entry bytes, without the store's code.
     pub(super) fn count_rows(&self, cluster: usize) -> [usize; 3] {
         let data = self.cluster(cluster).directory.path().join("data");
-        let files = ["d0.db", "d1.db"].map(|name| data.join(name));
-        let output = Command::new("python3")
-            .args(["-c", COUNT_ROWS])
-            .args(files)
-            .output()
-            .unwrap();
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_slice(&output.stdout).unwrap()
+        [
+            "SELECT COUNT(*) FROM tim_mailbox",
+            "SELECT COUNT(*) FROM tim_mailbox_entry",
+            "SELECT COALESCE(SUM(size), 0) FROM tim_mailbox_entry",
+        ]
+        .map(|sql| crate::support::sqlite::sum(&data, sql))
     }
 }

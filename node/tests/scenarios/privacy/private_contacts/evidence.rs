@@ -4,10 +4,10 @@
 
 use crate::support::TestCluster;
 use crate::support::collector::Collector;
+use crate::support::sqlite::{self, Cell};
 use aws_lc_rs::{aead, hkdf, hmac};
-use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD, Engine as _};
+use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD, Engine as _};
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::process::Command;
 use tim_telemetry::{Settings, Telemetry};
 use tokio::runtime::Runtime;
 
@@ -15,18 +15,6 @@ use tokio::runtime::Runtime;
 const STORAGE_KEY: [u8; 32] = [7; 32];
 /// The size of a row key. Any two records that share so many random bytes can be joined.
 const KEY_BYTES: usize = 16;
-
-/// Prints each row as `[table, [[column, is nullable, is binary, base64]]]`.
-const DUMP: &str = r#"
-import base64, json, sqlite3, sys
-database = sqlite3.connect(sys.argv[1], timeout=30)
-for (table,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
-    columns = database.execute(f"PRAGMA table_info({table})").fetchall()
-    for row in database.execute(f"SELECT * FROM {table}").fetchall():
-        encode = lambda cell: base64.b64encode(cell if isinstance(cell, bytes) else str(cell).encode()).decode()
-        cells = [[column[1], not column[3], isinstance(cell, bytes), encode(cell)] for column, cell in zip(columns, row)]
-        print(json.dumps([table, cells]))
-"#;
 
 /// A decrypted row, a log line, or the spans of one trace.
 #[derive(Clone)]
@@ -152,39 +140,36 @@ pub(super) fn link(
 /// Returns the decrypted rows and the log lines of a cluster with one node and one database.
 pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
     let file = cluster.directory.path().join("data/d0.db");
-    let dump = Command::new("python3")
-        .args(["-c", DUMP])
-        .arg(file)
-        .output()
-        .unwrap();
-    assert!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
-    let (rows, log) = (String::from_utf8(dump.stdout).unwrap(), cluster.log(0));
-    let lines = log.lines().map(|line| Record::text("log", line));
-    rows.lines().map(decrypt_row).chain(lines).collect()
+    let mut records = Vec::new();
+    for table in sqlite::query(&file, "SELECT name FROM sqlite_master WHERE type = 'table'") {
+        let table = table[0].text();
+        let columns = format!("SELECT name, \"notnull\" FROM pragma_table_info('{table}')");
+        let columns = sqlite::query(&file, &columns);
+        let rows = sqlite::query(&file, &format!("SELECT * FROM {table}"));
+        records.extend(rows.iter().map(|row| decrypt_row(table, &columns, row)));
+    }
+    records.extend(cluster.log(0).lines().map(|line| Record::text("log", line)));
+    records
 }
 
-/// Fails for a binary cell that is longer than a key and does not decrypt.
-fn decrypt_row(line: &str) -> Record {
-    let (table, cells): (String, Vec<(String, bool, bool, String)>) = serde_json::from_str(line).unwrap();
-    let decode = |text: &String| BASE64_STANDARD.decode(text).unwrap();
-    let keys = cells
-        .iter()
-        .filter(|(_, is_nullable, is_binary, _)| *is_binary && !is_nullable);
-    let keys: Vec<u8> = keys
-        .map(|cell| decode(&cell.3))
-        .filter(|key| key.len() == KEY_BYTES)
-        .flatten()
+/// Fails for a binary cell that is longer than a key and does not decrypt. A column is its name and whether it is `NOT NULL`.
+fn decrypt_row(table: &str, columns: &[Vec<Cell>], row: &[Cell]) -> Record {
+    let cells = || columns.iter().zip(row);
+    let keys: Vec<u8> = cells()
+        .filter(|(column, cell)| column[1].text() == "1" && cell.is_binary && cell.bytes.len() == KEY_BYTES)
+        .flat_map(|(_, cell)| cell.bytes.clone())
         .collect();
-    let open = |(column, _, is_binary, text): &(String, bool, bool, String)| match decode(text) {
-        cell if *is_binary && cell.len() > KEY_BYTES => {
-            let place = [table.as_bytes(), b"\0", column.as_bytes(), b"\0", &keys].concat();
-            decrypt(place, cell).unwrap_or_else(|| panic!("cannot decrypt {table}.{column}"))
+    let open = |(column, cell): (&Vec<Cell>, &Cell)| {
+        if !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
+            return cell.bytes.clone();
         }
-        cell => cell,
+        let column = column[0].text();
+        let place = [table.as_bytes(), b"\0", column.as_bytes(), b"\0", &keys].concat();
+        decrypt(place, cell.bytes.clone()).unwrap_or_else(|| panic!("cannot decrypt {table}.{column}"))
     };
     Record {
-        cells: cells.iter().map(open).collect(),
-        source: table.clone(),
+        cells: cells().map(open).collect(),
+        source: table.to_owned(),
     }
 }
 
