@@ -63,17 +63,10 @@ pub(crate) fn ensure_node_program() {
         {
             cargo.env_remove(name);
         }
+        // The whole workspace and its examples have the features of `cargo test`, after which nothing is left to build.
         let status = cargo
-            .args([
-                "build",
-                "--quiet",
-                "--profile",
-                profile,
-                "-p",
-                "tim-node",
-                "--bin",
-                "tim-node",
-            ])
+            .args(["build", "--quiet", "--profile", profile])
+            .args(["--workspace", "--examples", "--bin", "tim-node"])
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .status()
             .unwrap();
