@@ -56,7 +56,7 @@ fn a_silent_node_is_ejected_within_six_seconds() {
 
 #[test]
 #[ignore = "slow"]
-fn no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
+fn full_no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
     for (n_nodes, seeds) in [(3, 0..2), (5, 4..5), (16, 6..7)] {
         for seed in seeds {
             let mut cluster = Cluster::formed(n_nodes, seed);
