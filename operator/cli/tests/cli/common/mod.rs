@@ -270,8 +270,9 @@ fn holder(file: &Path) -> Option<u64> {
 }
 
 pub(crate) fn kill(signal: &str, pid: u64) {
-    let _ = Command::new("kill")
-        .args([signal, &pid.to_string()])
+    // The shell's own `kill`: a minimal system has no such program.
+    let _ = Command::new("sh")
+        .args(["-c", r#"kill "$@""#, "sh", signal, &pid.to_string()])
         .stderr(Stdio::null())
         .status();
 }
