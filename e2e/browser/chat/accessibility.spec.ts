@@ -37,7 +37,7 @@ async function audit(tab: Tab, themes: readonly (typeof THEMES)[number][] = THEM
   await tab.page.setViewportSize({ width: 1280, height: 800 });
 }
 
-test("full_ every view passes axe in every theme, and fits 320 pixels", async ({ open }) => {
+test("every view passes axe in every theme, and fits 320 pixels", async ({ open }) => {
   const [login, demo] = await Promise.all([open(LOGIN), open("chat")]);
   await demo.enter("#demo-users section:first-child textarea", "hello");
   await demo.shows(".theirs .text", "hello");
@@ -69,7 +69,7 @@ test("full_ every view passes axe in every theme, and fits 320 pixels", async ({
   expect(await alice.accessibilityViolations()).toContainEqual(expect.stringMatching(/^button-name:/));
 });
 
-test("full_ everything works by keyboard, and errors are sentences", async ({ open }) => {
+test("everything works by keyboard, and errors are sentences", async ({ open }) => {
   await users(open, ["taken"]);
   const tab = await open(LOGIN);
   const keys = async (...all: string[]) => {

@@ -1,7 +1,7 @@
 import { expect, test } from "../support/fixtures.ts";
 import { addressOf, choose, pick, press, reload, requestFriend, say, submit, users } from "./steps.ts";
 
-test("full_ a request by name is declined, repeated and accepted, and a typo keeps the form", async ({ open }) => {
+test("a request by name is declined, repeated and accepted, and a typo keeps the form", async ({ open }) => {
   const [alice, bob] = await users(open, ["alice", "bob 哈"]);
   await requestFriend(alice, "bbo", "it is me");
   await alice.shows("dialog .error", "There is no account with this name or address.");
@@ -32,7 +32,7 @@ test("full_ a request by name is declined, repeated and accepted, and a typo kee
 test.describe("with a custom salt", () => {
   test.use({ clusterOptions: { config: '[accounts]\nsalt = "another"\n' } });
 
-  test("full_ names are found, and invitation links that cross make a friendship", async ({ open }) => {
+  test("names are found, and invitation links that cross make a friendship", async ({ open }) => {
     const tabs = await users(open);
     await users(open, ["carol"]);
     await requestFriend(tabs[0], "carol");

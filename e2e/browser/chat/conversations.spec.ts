@@ -118,7 +118,7 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
 test.describe("with attachments", () => {
   test.use({ clusterOptions: { attachments: true } });
 
-  test("full_ pictures are shown, other files are downloaded, and an oversized one is refused", async ({ open }) => {
+  test("pictures are shown, other files are downloaded, and an oversized one is refused", async ({ open }) => {
     const [alice, bob] = await friends(open);
     const picture = await alice.page.screenshot({ clip: { x: 0, y: 0, width: 64, height: 48 } });
     const script = Buffer.from('<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>');
@@ -168,7 +168,7 @@ test("users' text never becomes markup, and only web addresses become links", as
 test.describe("behind nginx", () => {
   test.use({ clusterOptions: { prefix: "/im/" } });
 
-  test("full_ the page stays under a path prefix", async ({ open, cluster }) => {
+  test("the page stays under a path prefix", async ({ open, cluster }) => {
     expect(cluster.url).toMatch(/\/im\/$/);
     await register(await open("chat/#login"), "alice");
   });

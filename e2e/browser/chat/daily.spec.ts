@@ -163,7 +163,7 @@ test("a file is previewed first, a photo loses its location, and text is pasted 
   expect(Buffer.from(await bob.download({ room }, messages[0].mid)).includes("Exif")).toBe(false);
 });
 
-test("full_ audio plays, and is forwarded; a chat is hidden, found again and cleared", async ({ open, logIn }) => {
+test("audio plays, and is forwarded; a chat is hidden, found again and cleared", async ({ open, logIn }) => {
   const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
   const to = { account: await addressOf(alice) };
   await bob.addFriend(to.account);
@@ -197,7 +197,7 @@ test("full_ audio plays, and is forwarded; a chat is hidden, found again and cle
   expect(await readFile(await (await download).path())).toEqual(wave());
 });
 
-test("full_ a hidden chat is blocked and unblocked", async ({ open, logIn }) => {
+test("a hidden chat is blocked and unblocked", async ({ open, logIn }) => {
   const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
   await bob.addFriend(await addressOf(alice));
   await press(alice, "Accept bob");
@@ -215,7 +215,7 @@ test("full_ a hidden chat is blocked and unblocked", async ({ open, logIn }) => 
   await alice.shows("#actions button", "Unblock");
 });
 
-test("full_ an owner invites, shares and revokes a link, removes a reaction and announces", async ({ open, logIn }) => {
+test("an owner invites, shares and revokes a link, removes a reaction and announces", async ({ open, logIn }) => {
   const [[alice, carol], bob] = await Promise.all([users(open, ["alice", "carol"]), peer(logIn, "bob")]);
   const room = await createRoom(alice, "news");
   await press(alice, "Add a member");
@@ -270,7 +270,7 @@ test("full_ an owner invites, shares and revokes a link, removes a reaction and 
   await expect(carol.at(".row .avatar img")).toHaveJSProperty("naturalWidth", 96);
 });
 
-test("full_ over 100 unread messages, and those that arrive in a hidden tab, stay unread until seen", async ({
+test("over 100 unread messages, and those that arrive in a hidden tab, stay unread until seen", async ({
   open,
   logIn,
 }) => {
@@ -300,7 +300,7 @@ test("full_ over 100 unread messages, and those that arrive in a hidden tab, sta
   expect((await bob.receipts({ room })).get(me)).toBeLessThan(later[20].mid);
 });
 
-test("full_ a Chinese browser gets Chinese, and on a touch screen Enter starts a second line", async ({ open }) => {
+test("a Chinese browser gets Chinese, and on a touch screen Enter starts a second line", async ({ open }) => {
   const english = await open(LOGIN);
   await register(english, "alice");
   expect(english.requests.filter((url) => /zh\.js|demo\.js/.test(url))).toEqual([]);

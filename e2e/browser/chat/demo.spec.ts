@@ -69,10 +69,7 @@ test("a first visit shows two users, receipts and frames, also across a restart"
 test.describe("on a remote server with a small frame limit", () => {
   test.use({ clusterOptions: { config: "[limits]\nframe_bytes_max = 1500\n" } });
 
-  test("full_ accounts are registered at the first message, and an oversized one is refused", async ({
-    open,
-    cluster,
-  }) => {
+  test("accounts are registered at the first message, and an oversized one is refused", async ({ open, cluster }) => {
     const tab = await open("chat", { base: cluster.url.replace("127.0.0.1", "chat.example") });
     // Plain HTTP is a secure context only on loopback.
     tab.expectedProblems.push(/Cross-Origin-Opener-Policy header has been ignored/);
@@ -93,7 +90,7 @@ test.describe("on a remote server with a small frame limit", () => {
 test.describe("with registration disabled", () => {
   test.use({ clusterOptions: { config: "[sessions]\ncommands_off = [14]\n" } });
 
-  test("full_ only the login form is shown", async ({ open }) => {
+  test("only the login form is shown", async ({ open }) => {
     const tab = await open("chat#try");
     tab.expectsWebSocket = false;
     await tab.shows("#login h2", "Log in or register");

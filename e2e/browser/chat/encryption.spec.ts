@@ -113,7 +113,7 @@ test.describe("on three nodes", () => {
 test.describe("between two browsers", () => {
   test.use({ clusterOptions: { config, attachments: true } });
 
-  test("full_ a chat stays readable across tabs and devices, and a changed identity stops it", async ({ open }) => {
+  test("a chat stays readable across tabs and devices, and a changed identity stops it", async ({ open }) => {
     const [alice, bob] = await friends(open);
     await say(alice, "plain");
     await openDetails(alice);
@@ -199,9 +199,7 @@ test.describe("between two browsers", () => {
     await review(bob, "accepted-identity");
   });
 
-  test("full_ an invitation link verifies its sender, a room is encrypted, and an account is deleted", async ({
-    open,
-  }) => {
+  test("an invitation link verifies its sender, a room is encrypted, and an account is deleted", async ({ open }) => {
     const [alice, bob] = await users(open);
     for (const tab of [alice, bob]) await setUp(tab);
     await expect(alice.at("#my-invitation")).toHaveAttribute("href", /&key=\w{40}$/);

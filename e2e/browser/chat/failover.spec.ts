@@ -3,7 +3,7 @@ import { choose, hasReceipt, LOGIN, register, say } from "./steps.ts";
 
 test.use({ clusterOptions: { secondDataCenter: true } });
 
-test("full_ the page fails over to another data centre", async ({ open, cluster }) => {
+test("the page fails over to another data centre", async ({ open, cluster }) => {
   const tab = await open(LOGIN);
   const route = tab.page.waitForResponse(/\/route\?/).then((response) => response.json());
   await register(tab, "alice");

@@ -14,7 +14,7 @@ async function join(tab: Tab): Promise<string> {
   return key;
 }
 
-test("full_ users with one name on two clusters chat by address, and one moves", async ({ open, cluster }) => {
+test("users with one name on two clusters chat by address, and one moves", async ({ open, cluster }) => {
   const [alice, other] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
   for (const tab of [alice, other]) await register(tab, "alice");
 

@@ -107,7 +107,7 @@ test("private contacts invite, chat, edit, revoke and block, and their logins ne
     expect(sockets.join()).not.toContain(secret);
 });
 
-test("full_ a damaged, own, used, withdrawn or expired invitation shows its cause", async ({ open }) => {
+test("a damaged, own, used, withdrawn or expired invitation shows its cause", async ({ open }) => {
   const [alice, bob, carol] = await users(open, ["alice", "bob", "carol"]);
   const { invitation } = await inviteFirst(alice, "Bob");
   await startNew(alice, "Invite a private contact");
@@ -139,7 +139,7 @@ test("full_ a damaged, own, used, withdrawn or expired invitation shows its caus
   await expect(carol.at("#conversations .tag")).toHaveCount(0);
 });
 
-test("full_ deleting the account deletes its mailboxes", async ({ open }) => {
+test("deleting the account deletes its mailboxes", async ({ open }) => {
   const [alice, bob] = await users(open);
   const { invitation } = await inviteFirst(alice, "Bob");
   await startAccepting(bob);
@@ -153,7 +153,7 @@ test("full_ deleting the account deletes its mailboxes", async ({ open }) => {
   await bob.shows("#peer-state", "no longer receives your messages");
 });
 
-test("full_ a second device catches up, and a message written offline arrives once", async ({ open, cluster }) => {
+test("a second device catches up, and a message written offline arrives once", async ({ open, cluster }) => {
   const [alice, bob] = await users(open);
   const { key, invitation } = await inviteFirst(alice, "Bob");
   await startAccepting(bob);
@@ -198,7 +198,7 @@ test("full_ a second device catches up, and a message written offline arrives on
 test.describe("on two clusters", () => {
   test.use({ clusterOptions: { federation: true } });
 
-  test("full_ private contacts reach each other's cluster, on a phone and in Chinese", async ({ open, cluster }) => {
+  test("private contacts reach each other's cluster, on a phone and in Chinese", async ({ open, cluster }) => {
     const [home, abroad] = [cluster.url, cluster.peerUrl ?? ""];
     const alice = await open(LOGIN, { viewport: { width: 1280, height: 720 } });
     const bob = await open(LOGIN, { base: abroad, viewport: { width: 390, height: 720 } });

@@ -21,7 +21,7 @@ function recordNotifications(): void {
   };
 }
 
-test("full_ a message to a closed page shows a notification, until the logout", async ({ open, cluster }) => {
+test("a message to a closed page shows a notification, until the logout", async ({ open, cluster }) => {
   const [alice, bob] = await friends(open);
   const context = bob.page.context();
   const devTools = await context.newCDPSession(bob.page);

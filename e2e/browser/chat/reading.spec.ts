@@ -1,9 +1,7 @@
 import { expect, test } from "../support/fixtures.ts";
 import { friends, hasReceipt, message, numbered, press, receives, reload, say } from "./steps.ts";
 
-test("full_ older history loads on scroll, the position is kept, and a button leads to new messages", async ({
-  open,
-}) => {
+test("older history loads on scroll, the position is kept, and a button leads to new messages", async ({ open }) => {
   const [alice, bob] = await friends(open);
   await alice.at(".composer").evaluate((form: HTMLFormElement, texts) => {
     for (const value of texts) {
@@ -39,7 +37,7 @@ test("full_ older history loads on scroll, the position is kept, and a button le
 test.describe("on a phone", () => {
   test.use({ viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true });
 
-  test("full_ the conversation fills the screen, and no notice covers its title", async ({ open, cluster }) => {
+  test("the conversation fills the screen, and no notice covers its title", async ({ open, cluster }) => {
     const [alice] = await friends(open);
     await alice.hides("#sidebar");
     await cluster.kill();

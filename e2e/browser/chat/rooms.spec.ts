@@ -59,7 +59,7 @@ test("a join request survives a reload, and the owner hands the room over", asyn
   await expect(bob.at("#conversations .name")).toHaveText(["Notes to self"]);
 });
 
-test("full_ an owner hides history, deletes messages, mutes, closes, renames and bans", async ({ open }) => {
+test("an owner hides history, deletes messages, mutes, closes, renames and bans", async ({ open }) => {
   const [alice, bob] = await users(open);
   await createRoom(alice, "the team");
   await toggle(alice, "Hide history");
@@ -94,7 +94,7 @@ test("full_ an owner hides history, deletes messages, mutes, closes, renames and
   await bob.shows("#conversations .name", "the crew");
 });
 
-test("full_ a stream carries text, and strokes drawn by mouse and by keyboard", async ({ open }) => {
+test("a stream carries text, and strokes drawn by mouse and by keyboard", async ({ open }) => {
   const [painter, watcher] = await users(open);
   await watch(watcher, await openStream(painter));
   await push(painter, watcher, "look");

@@ -55,7 +55,7 @@ test("a login and a draft survive closing the tab and follow the user between ta
   await alice.hides("#resume");
 });
 
-test("full_ without staying logged in, a token survives reloads until the logout", async ({ open }) => {
+test("without staying logged in, a token survives reloads until the logout", async ({ open }) => {
   const alice = await open(LOGIN);
   await alice.at("#stay").uncheck();
   await register(alice, "alice");
@@ -76,14 +76,14 @@ test("full_ without staying logged in, a token survives reloads until the logout
 test.describe("on a server without device credentials", () => {
   test.use({ clusterOptions: { config: "[accounts]\ndevice_credential_seconds = 0\n" } });
 
-  test("full_ the login lasts as long as the tab, and the page says so", async ({ open }) => {
+  test("the login lasts as long as the tab, and the page says so", async ({ open }) => {
     const [alice] = await users(open, ["alice"]);
     await alice.shows("#toast", "only until you close the tab");
     await reload(alice);
   });
 });
 
-test("full_ an unsent message survives a reload, and a new password keeps the login", async ({ open, cluster }) => {
+test("an unsent message survives a reload, and a new password keeps the login", async ({ open, cluster }) => {
   const [alice] = await users(open, ["alice"]);
   await press(alice, "Account and settings");
   await pick(alice, "Change password");
@@ -117,7 +117,7 @@ function fakeUpgrade(): void {
   };
 }
 
-test("full_ an outage keeps unsent messages, resets presence and reveals an upgrade", async ({ open, cluster }) => {
+test("an outage keeps unsent messages, resets presence and reveals an upgrade", async ({ open, cluster }) => {
   const [alice, bob] = await friends(open);
   await alice.page.evaluate(fakeUpgrade);
   expect(await warnsBeforeUnload(alice)).toBe(false);
@@ -155,7 +155,7 @@ test("full_ an outage keeps unsent messages, resets presence and reveals an upgr
 test.describe("with two sessions per account", () => {
   test.use({ clusterOptions: { config: "[sessions]\nper_account_max = 2\n", admin: true } });
 
-  test("full_ a second device sees the same messages, and can end the first one's session", async ({ open }) => {
+  test("a second device sees the same messages, and can end the first one's session", async ({ open }) => {
     const [laptop] = await users(open, ["alice"]);
     const phone = await open(LOGIN);
     await logIn(phone, "alice");
@@ -170,7 +170,7 @@ test.describe("with two sessions per account", () => {
     await laptop.shows("#login .error", "Your session has expired");
   });
 
-  test("full_ system messages are shown, also after a time offline", async ({ open, cluster, request }) => {
+  test("system messages are shown, also after a time offline", async ({ open, cluster, request }) => {
     const [alice] = await users(open, ["alice"]);
     const accounts = [await addressOf(alice)];
     async function send(text: string): Promise<void> {

@@ -65,7 +65,7 @@ test.describe("one node", () => {
     expect(tab.requests.filter((url) => url.includes("tim-admin"))).toEqual([]);
   });
 
-  test("full_ data is marked as stale while the node is down", async ({ open, cluster }) => {
+  test("data is marked as stale while the node is down", async ({ open, cluster }) => {
     const tab = await openConsole(open, cluster);
     tab.expectedProblems.push(/net::ERR_|status of 503/);
     await signIn(tab, cluster);
@@ -99,7 +99,7 @@ test.describe("three nodes", () => {
   const config = '[partitioning]\nlayout = [{ from = 0, database = "d0" }]';
   test.use({ clusterOptions: { admin: true, nodes: 3, databases: ["d0", "d1"], config } });
 
-  test("full_ the page follows load and a throttled split", async ({ open, cluster }) => {
+  test("the page follows load and a throttled split", async ({ open, cluster }) => {
     const tab = await openConsole(open, cluster);
     await signIn(tab, cluster);
     await expect(cells(tab, "#databases", "d1")).toHaveText(["None", "0%", /./]);
@@ -131,7 +131,7 @@ test.describe("three nodes", () => {
     await expect(cells(tab, "#databases", "d1")).toHaveText(["1024–1048575", "99.9%", /./]);
   });
 
-  test("full_ stalled, failed and older nodes are shown as such", async ({ open, cluster }) => {
+  test("stalled, failed and older nodes are shown as such", async ({ open, cluster }) => {
     const tab = await openConsole(open, cluster);
     await cluster.killPeer(2);
     await cluster.stall(1);

@@ -67,7 +67,7 @@ test("direct chats: friends, messages, history, presence, profiles and blocks", 
   expect([await bob.blocked(), own, errors]).toEqual([[], [], []]);
 });
 
-test("full_ rooms", async ({ logIn }) => {
+test("rooms", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice"), await logIn("bob")];
   const [requests, notices, messages] = [record(alice, "notice"), record(bob, "notice"), record(bob, "message")];
   const errors = record(bob, "error");
@@ -103,7 +103,7 @@ test("full_ rooms", async ({ logIn }) => {
   expect([await bob.blockedRooms(), await alice.rooms(), errors]).toEqual([[room], [open], []]);
 });
 
-test("full_ a message whose handler failed is delivered to the next session", async ({ logIn }) => {
+test("a message whose handler failed is delivered to the next session", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice"), await logIn("bob")];
   await befriend(alice, bob);
   const [errors, states] = [record(bob, "error"), record(bob, "state")];
@@ -148,7 +148,7 @@ test("a chat survives a node kill, with a password and with a resumed token", as
 test.describe("with two data centres", () => {
   test.use({ clusterOptions: { secondDataCenter: true } });
 
-  test("full_ the client fails over to a URL from /route", async ({ logIn, cluster }) => {
+  test("the client fails over to a URL from /route", async ({ logIn, cluster }) => {
     const alice = await logIn("alice");
     // The account must have reached the other data centre, and the client must know its URL.
     const { dataCenters } = await (await fetch(`${cluster.url}route`)).json();
@@ -181,7 +181,7 @@ test.describe("with a JWT issuer", () => {
     return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
   }
 
-  test("full_ a JWT logs in until it expires", async ({ logIn, cluster }) => {
+  test("a JWT logs in until it expires", async ({ logIn, cluster }) => {
     await expect(logIn({ token: jwt(-600) })).rejects.toMatchObject({ code: Code.Token });
     expect((await logIn({ token: async () => jwt(600) })).account).toBe(await cluster.accountId("alice"));
   });

@@ -94,7 +94,7 @@ test("a send that is repeated with its ID after a restart is stored once", async
   expect(await texts(bob.history({ account: alice.account }))).toEqual(["encrypted", "plain"]);
 });
 
-test("full_ the founder admits members to an encrypted room, and removes them", async ({ logIn }) => {
+test("the founder admits members to an encrypted room, and removes them", async ({ logIn }) => {
   const clients = await Promise.all(["alice", "bob", "carol"].map((name) => logIn(name, undefined, device(name))));
   const [alice, bob, carol] = clients;
   await Promise.all(clients.map(setUp));
@@ -113,7 +113,7 @@ test("full_ the founder admits members to an encrypted room, and removes them", 
   expect(await alice.encryption.members(room)).toHaveLength(2);
 });
 
-test("full_ a client with outdated state does not overwrite a shared store", async ({ logIn }) => {
+test("a client with outdated state does not overwrite a shared store", async ({ logIn }) => {
   const store = memoryStore();
   const first = await logIn("alice", undefined, device("first", store));
   const second = await logIn(credentials("alice"), undefined, device("second", store));

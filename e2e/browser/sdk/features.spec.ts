@@ -44,7 +44,7 @@ async function search(client: Client, text: string, conversation?: Conversation)
   return found;
 }
 
-test("full_ streamed messages, pins, mentions and cleared history", async ({ logIn }) => {
+test("streamed messages, pins, mentions and cleared history", async ({ logIn }) => {
   const { seen, WebSocket } = observed();
   const alice = await logIn("alice", undefined, { ...device("a"), WebSocket });
   const bob = await logIn("bob", undefined, device("b"));
@@ -92,7 +92,7 @@ test("full_ streamed messages, pins, mentions and cleared history", async ({ log
   await expect.poll(() => discarded).toEqual([{ conversation: toAlice, from: alice.account, id: refused.id }]);
 });
 
-test("full_ invitations, search and forwarding with encrypted rooms", async ({ logIn }) => {
+test("invitations, search and forwarding with encrypted rooms", async ({ logIn }) => {
   const { seen, WebSocket } = observed();
   const user = async (name: string) => {
     const client = await logIn(name, undefined, { ...device(name), encryption: memoryStore(), WebSocket });
@@ -158,7 +158,7 @@ test("full_ invitations, search and forwarding with encrypted rooms", async ({ l
   expect(await search(bob, "marker")).toEqual(["marker Needle"]);
 });
 
-test("full_ a device credential logs in and reconnects until its device is removed", async ({ logIn }) => {
+test("a device credential logs in and reconnects until its device is removed", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice", undefined, device("a")), await logIn("bob", undefined, device("b"))];
   const profiles = record(alice, "profile");
   await befriend(alice, bob);

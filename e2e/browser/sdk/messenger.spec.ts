@@ -11,7 +11,7 @@ const device = (id: string) => ({ sync: true, device: { id } });
 const summary = (client: Client, of: Conversation) => () =>
   client.conversations.find(({ conversation }) => conversationId(conversation) === conversationId(of));
 
-test("full_ the conversation list follows messages, edits, reads and other devices", async ({ logIn }) => {
+test("the conversation list follows messages, edits, reads and other devices", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice", undefined, device("a")), await logIn("bob", undefined, device("phone"))];
   const [toAlice, toBob] = [{ account: alice.account }, { account: bob.account }];
   const [edits, typing, messages] = [record(bob, "edited"), record(bob, "typing"), record(bob, "message")];
@@ -80,7 +80,7 @@ test("full_ the conversation list follows messages, edits, reads and other devic
   expect(errors).toEqual([]);
 });
 
-test("full_ moderation, and edits in a room with hidden history", async ({ logIn }) => {
+test("moderation, and edits in a room with hidden history", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice", undefined, device("a")), await logIn("bob", undefined, device("b"))];
   const edits = record(bob, "edited");
   const room = await alice.createRoom("team");
@@ -103,7 +103,7 @@ test("full_ moderation, and edits in a room with hidden history", async ({ logIn
 test.describe("behind a proxy", () => {
   test.use({ clusterOptions: { attachments: true, prefix: "/im/" } });
 
-  test("full_ attachments are uploaded with progress and downloaded in ranges", async ({ logIn }) => {
+  test("attachments are uploaded with progress and downloaded in ranges", async ({ logIn }) => {
     const [alice, bob] = [await logIn("alice"), await logIn("bob")];
     const [toAlice, toBob] = [{ account: alice.account }, { account: bob.account }];
     const messages = record(bob, "message");
@@ -135,7 +135,7 @@ test.describe("behind a proxy", () => {
   });
 });
 
-test("full_ a subscription and a changed password survive a reconnect", async ({ logIn }) => {
+test("a subscription and a changed password survive a reconnect", async ({ logIn }) => {
   const sockets: { terminate(): void }[] = [];
   class WebSocket extends NodeWebSocket {
     constructor(url: string) {

@@ -29,7 +29,7 @@ test.beforeAll(async () => {
 
 test.afterAll(() => rm(app, { recursive: true }));
 
-test("full_ the example compiles and runs", async ({ cluster }) => {
+test("the example compiles and runs", async ({ cluster }) => {
   await copyFile(inCheckout("examples/clients/typescript/chat.mts"), join(app, "chat.mts"));
   const tools = inCheckout("e2e/browser/node_modules");
   const flags = "--strict --module nodenext --target es2022 --skipLibCheck --types node --typeRoots".split(" ");
@@ -39,7 +39,7 @@ test("full_ the example compiles and runs", async ({ cluster }) => {
   expect(output).toBe("1 unread: Hello, Bob\nfile: milk\n");
 });
 
-test("full_ a page of another origin chats in Chromium, without a bundler", async ({ cluster, page }) => {
+test("a page of another origin chats in Chromium, without a bundler", async ({ cluster, page }) => {
   const server = createServer(async ({ url = "" }, response) => {
     if (!url.endsWith(".js")) return response.setHeader("content-type", "text/html").end();
     const module = await readFile(join(app, "node_modules/@timcluster/client/dist", basename(url)));

@@ -12,7 +12,7 @@ async function setUp(client: Client) {
   return { key, contacts: await client.privateContacts() };
 }
 
-test("full_ deleting an account deletes the mailboxes of all its devices, unless it is refused", async ({ logIn }) => {
+test("deleting an account deletes the mailboxes of all its devices, unless it is refused", async ({ logIn }) => {
   const [alice, bob] = [await logIn("alice", undefined, device("laptop")), await logIn("bob", undefined, device("a"))];
   const [{ key, contacts }, { contacts: bobs }] = [await setUp(alice), await setUp(bob)];
   const errors = record(alice, "error");
@@ -30,7 +30,7 @@ test("full_ deleting an account deletes the mailboxes of all its devices, unless
   expect(errors.filter(({ reason }) => reason === "mailboxesRemain")).toEqual([]);
 });
 
-test("full_ a contact's slow cluster is accepted, and gets messages in the background", async ({ logIn, cluster }) => {
+test("a contact's slow cluster is accepted, and gets messages in the background", async ({ logIn, cluster }) => {
   // The node also serves this path, which the SDK takes for another cluster.
   const slowUrl = webSocketUrl(cluster).replace(/tim$/, "");
   class WebSocket extends NodeWebSocket {

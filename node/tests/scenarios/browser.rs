@@ -241,29 +241,16 @@ async fn converse(
     Some(())
 }
 
+/// `TIM_TEST_PLAYWRIGHT` holds further arguments for `playwright test`, such as `rooms --trace on`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Chromium and Playwright: e2e/test-all.sh install processes"]
 async fn playwright() {
-    run_playwright(["--grep-invert=full_", "--output=test-results/default"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Chromium and Playwright: e2e/test-all.sh install processes"]
-async fn full_playwright() {
-    run_playwright(["--grep=full_", "--output=test-results/full"]).await;
-}
-
-/// `TIM_TEST_PLAYWRIGHT` holds further arguments for `playwright test`, such as `rooms --trace on`.
-async fn run_playwright(selection: [&str; 2]) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../e2e/browser");
     let arguments = std::env::var("TIM_TEST_PLAYWRIGHT").unwrap_or_default();
     let status = tokio::process::Command::new(format!("{directory}/node_modules/.bin/playwright"))
         .arg("test")
-        .args(selection)
         .args(arguments.split_whitespace())
-        // A filter may match only tests of the other selection.
-        .args((!arguments.is_empty()).then_some("--pass-with-no-tests"))
         .current_dir(directory)
         .env(
             "TIM_TEST_CONTROL_PORT",
