@@ -225,7 +225,7 @@ fn drain_parts(node: &Layers) -> Arc<drain::Parts> {
 
 fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supervisor: &mut Supervisor) {
     supervisor.run(
-        "comings and goings",
+        "presence events",
         presence_notifier::run(Arc::clone(&node.presence_notifier), inputs),
     );
     let events = tim_node_service::messenger::send_events(Arc::clone(&node.service));
@@ -236,7 +236,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
     supervisor.run("push", push::run(Arc::clone(&node.service.push)));
     supervisor.run(
-        "online news",
+        "presence feed",
         presence_feed::follow(Arc::clone(&node.service.presence_feed)),
     );
     let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans));
@@ -254,5 +254,5 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     );
     let rekeys = Arc::clone(&node.service).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
-    supervisor.run("remembered passwords", password_cache::run(accounts()));
+    supervisor.run("password cache", password_cache::run(accounts()));
 }

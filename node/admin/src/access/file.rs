@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(
             known(&config),
             Credentials::default(),
-            "whoever wants none empties it"
+            "an empty file disables the token"
         );
         for unfit in [
             "letmein",
