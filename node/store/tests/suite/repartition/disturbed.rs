@@ -1,14 +1,16 @@
 //! Moves that are cancelled, repeated, abandoned or raced.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tim_core::conversation::{ConversationOutcome, FenceRefusal};
 use tim_core::id::Term;
 use tim_core::placement::{self};
 use tim_core::repartition::{Done, OperationId, Plan, Step};
 use tim_store::{FenceState, StoreError};
+use tokio::time::timeout;
 
-use crate::support::{EPOCH, Engine, NOW_NS, Raw, database_name, until, whole};
+use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, database_name, until, whole};
 
 use super::fixture::*;
 use crate::support::on_every_engine;
@@ -20,6 +22,7 @@ on_every_engine!(
     change_record_is_removed_only_for_the_copied_version,
     raising_a_fence_waits_for_running_transactions,
     a_stale_copy_does_not_overwrite,
+    copier_writes_nothing_after_a_takeover_within_its_step,
     any_node_aborts_the_cutover_of_a_dead_coordinator,
     non_empty_target_is_refused,
     delayed_preparation_does_not_block_a_later_move,
@@ -81,16 +84,9 @@ async fn verification_skips_rows_with_change_records(engine: Engine) {
     assert!(!split.is_equal(&store).await);
 }
 
-/// If a row is written again between its copy and the removal of its change record, the record stays.
-async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
-    let split = Split::new(engine, engine).await;
-    let store = split.node().await;
-    let database = store.database(&database_name("d0")).unwrap();
-    let pair = moving_pair();
-    split.copied(&store).await;
-    pair.befriend(&database).await;
-    // Holding the fence keeps the step from removing change records, but not from copying.
-    let mut raw = Raw::open(&split.source).await;
+/// Returns a connection whose open transaction holds the fences exclusively.
+async fn lock_fences(database: &Fresh, engine: Engine) -> Raw {
+    let mut raw = Raw::open(database).await;
     raw.run(match engine {
         Engine::Sqlite => "BEGIN IMMEDIATE",
         Engine::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(1414090054, 0)",
@@ -100,6 +96,42 @@ async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
     if engine == Engine::MariaDb {
         raw.run("SELECT from_slot FROM tim_fence FOR UPDATE").await;
     }
+    raw
+}
+
+/// The step's first check reads the fence without a lock, so it passes while a successor's term is uncommitted.
+async fn copier_writes_nothing_after_a_takeover_within_its_step(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let store = split.node().await;
+    split.copied(&store).await;
+    let source = store.database(&database_name("d0")).unwrap();
+    moving_pair().befriend(&source).await;
+    let mut successor = lock_fences(&split.target, engine).await;
+    successor.run("UPDATE tim_fence SET term = 2").await;
+
+    let mut drain = Box::pin(store.run_step(&split.plan, Term(1), &Step::DrainChanges));
+    // On a busy machine the commit may precede the first check, with the same result.
+    let result = match timeout(Duration::from_millis(300), drain.as_mut()).await {
+        Ok(result) => result,
+        Err(_) => tokio::join!(drain, successor.run("COMMIT")).0,
+    };
+    assert!(
+        matches!(result, Err(StoreError::StaleTerm { seen: Term(2), .. })),
+        "{result:?}"
+    );
+    assert_eq!(split.target.sql("SELECT COUNT(*) FROM tim_message").await, "0");
+}
+
+/// If a row is written again between its copy and the removal of its change record, the record stays.
+async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let store = split.node().await;
+    let database = store.database(&database_name("d0")).unwrap();
+    let pair = moving_pair();
+    split.copied(&store).await;
+    pair.befriend(&database).await;
+    // Holding the fence keeps the step from removing change records, but not from copying.
+    let mut raw = lock_fences(&split.source, engine).await;
     let drain = {
         let (store, plan) = (store.clone(), split.plan.clone());
         tokio::spawn(async move { store.run_step(&plan, Term(1), &Step::DrainChanges).await })
