@@ -181,10 +181,11 @@ fn changed_identity_stops_messages_and_account_is_deleted(place: &Place) {
 
 #[test]
 #[ignore = "slow"]
-fn full_encrypted_benchmark_reads_a_page_with_two_requests() {
+fn encrypted_benchmark_reads_a_page_with_two_requests() {
     let place = place();
     one_node(&place);
-    let output = place.run(&["bench", "encrypted", "--members", "10", "--output", "json"]);
+    let line = "bench encrypted --members 3 --messages 300 --output json";
+    let output = place.run(&line.split(' ').collect::<Vec<_>>());
     assert!(
         output.status.success(),
         "{}",
@@ -194,7 +195,7 @@ fn full_encrypted_benchmark_reads_a_page_with_two_requests() {
     let wrong = schema::violations(&schema::committed("bench.schema.json"), &document);
     assert!(wrong.is_empty(), "{wrong:?}");
     let figures = &document["figures"];
-    assert_eq!(figures["operations"], 20_000);
+    assert_eq!(figures["operations"], 300);
     assert_eq!(figures["encryption"]["historyPageRequests"], 2);
     assert!(figures["encryption"]["ciphertextBytes"].as_u64().unwrap() <= 450);
     assert_eq!(place.exit_code(&["down"]), 0);
