@@ -172,7 +172,7 @@ async fn copying_node(cluster: &TestCluster) -> usize {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_killed_one() {
+async fn new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_killed_one() {
     // These two databases have their homes on different nodes.
     let [east, west] = [(); 2].map(|()| TestCluster::prepare(2, &["d0", "d2"]).with_attachments(""));
     let (mut sites, alice, earlier) = Box::pin(before_west_joins(east, west)).await;
@@ -267,7 +267,7 @@ fn restore_west(sites: &mut Deployment) {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_copies_survive_a_repartition_a_key_rotation_and_a_restore() {
+async fn copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
         sites.adopt(site().with_attachments(""));
@@ -399,7 +399,7 @@ async fn retirement_waits_for_earlier_files_and_names_what_stops_them() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_stopped_data_center_is_retired_without_its_lost_file() {
+async fn stopped_data_center_is_retired_without_its_lost_file() {
     let (mut sites, alice, [kept, _]) = retiring_with_a_lost_file().await;
     sites.kill(EAST);
     sites[WEST].advance(Duration::from_mins(9)).await;

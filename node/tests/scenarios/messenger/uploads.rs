@@ -183,7 +183,7 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_interrupted_upload_of_100_mb_takes_bounded_memory() {
+async fn interrupted_upload_of_100_mb_takes_bounded_memory() {
     let (s3, prepare) = (Seaweed::start().unwrap(), || {
         TestCluster::prepare(1, &["d0"]).steady()
     });

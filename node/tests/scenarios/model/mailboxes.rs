@@ -44,7 +44,7 @@ async fn cluster_agrees_with_the_model() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn full_data_centers_agree_with_the_model() {
+async fn data_centers_agree_with_the_model() {
     check_seeds(Topology::DataCenters, seeds_or(DATA_CENTER_SEEDS)).await;
 }
 

@@ -30,8 +30,8 @@ async fn assert_delivery(cluster: &TestCluster, [from, to]: [usize; 2], bob: &st
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
-    let name = "full_both_sides_of_a_network_partition_serve_and_lose_nothing";
+async fn both_sides_of_a_network_partition_serve_and_lose_nothing() {
+    let name = "both_sides_of_a_network_partition_serve_and_lose_nothing";
     let Some(network) = SplitNetwork::enter(module_path!(), name) else {
         return;
     };

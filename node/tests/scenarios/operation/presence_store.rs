@@ -251,7 +251,7 @@ async fn eviction_resets_nothing_and_repeated_flushes_are_reported() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
+async fn sessions_expire_from_redis_when_their_heartbeats_stop() {
     let redis = Redis::start(&[]).unwrap();
     let mut chat = chat_on(&redis, 2).await;
     // Longer than the expiry, so both sessions depend on their renewals.

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-mod full_kills;
+mod kills;
 
 use crate::common::{Place, ensure_node_program};
 use serde_json::Value;

@@ -61,7 +61,7 @@ fn key_file_is_rotated_only_with_its_root_key() {
 
 #[test]
 #[ignore = "slow"]
-fn full_local_cluster_rotates_its_key_and_follows_its_directory() {
+fn local_cluster_rotates_its_key_and_follows_its_directory() {
     ensure_node_program();
     let place = Place::with_example();
     place.edit(

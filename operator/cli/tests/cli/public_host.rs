@@ -275,12 +275,12 @@ fn run_two_hosts() {
 
 #[test]
 #[ignore = "slow"]
-fn full_documented_commands_run_two_hosts_whose_users_chat() {
+fn documented_commands_run_two_hosts_whose_users_chat() {
     if std::env::var_os(INSIDE).is_some() {
         return run_two_hosts();
     }
     ensure_node_program();
-    let name = "public_host::full_documented_commands_run_two_hosts_whose_users_chat";
+    let name = "public_host::documented_commands_run_two_hosts_whose_users_chat";
     let scratch = tempfile::tempdir().unwrap();
     // As process 1, the shell reaps the services that have ended.
     let output = Command::new("unshare")

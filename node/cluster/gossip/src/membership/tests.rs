@@ -54,18 +54,26 @@ fn a_silent_node_is_ejected_within_six_seconds() {
     }
 }
 
+fn assert_no_false_alarm_at_thirty_percent_loss(n_nodes: usize, seed: u64) {
+    let mut cluster = Cluster::formed(n_nodes, seed);
+    cluster.loss = 0.3;
+    let whole = |cluster: &Cluster| (0..n_nodes).all(|index| cluster.n_serving(index) == n_nodes);
+    let alarm = cluster.run_until(600_000, |cluster| !whole(cluster));
+    assert!(!alarm, "{n_nodes} nodes, seed {seed}, at {:?}", cluster.now);
+    assert!(cluster.nodes.iter().all(|node| node.outs.is_empty()));
+}
+
 #[test]
 #[ignore = "slow"]
-fn full_no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
-    for (n_nodes, seeds) in [(3, 0..2), (5, 4..5), (16, 6..7)] {
-        for seed in seeds {
-            let mut cluster = Cluster::formed(n_nodes, seed);
-            cluster.loss = 0.3;
-            let whole = |cluster: &Cluster| (0..n_nodes).all(|index| cluster.n_serving(index) == n_nodes);
-            let alarm = cluster.run_until(600_000, |cluster| !whole(cluster));
-            assert!(!alarm, "{n_nodes} nodes, seed {seed}, at {:?}", cluster.now);
-            assert!(cluster.nodes.iter().all(|node| node.outs.is_empty()));
-        }
+fn no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
+    assert_no_false_alarm_at_thirty_percent_loss(3, 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn full_no_false_alarm_in_larger_clusters() {
+    for (n_nodes, seed) in [(3, 1), (5, 4), (16, 6)] {
+        assert_no_false_alarm_at_thirty_percent_loss(n_nodes, seed);
     }
 }
 

@@ -171,7 +171,7 @@ fn private_contacts_chat_and_bad_invitations_name_their_cause() {
 
 #[test]
 #[ignore = "slow"]
-fn full_deleting_an_account_deletes_its_mailboxes() {
+fn deleting_an_account_deletes_its_mailboxes() {
     let place = place();
     one_node(&place);
     let mut alice = chat(&place, "alice", &[]);
@@ -197,7 +197,7 @@ fn full_deleting_an_account_deletes_its_mailboxes() {
 
 #[test]
 #[ignore = "slow"]
-fn full_private_benchmarks_deliver_everything() {
+fn private_benchmarks_deliver_everything() {
     let place = place();
     one_node(&place);
     for load in ["mailboxes", "private"] {

@@ -210,7 +210,7 @@ fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
 
 #[test]
 #[ignore = "slow"]
-fn killed_restore_is_not_served_and_can_be_repeated() {
+fn full_killed_restore_is_not_served_and_can_be_repeated() {
     let servers = Servers::start();
     let source = servers.site();
     let mid = send_attachment(&source.up());
