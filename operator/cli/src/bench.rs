@@ -8,6 +8,7 @@
 //! Results count only if delivery was correct, so the checker decides the exit code.
 
 mod accounts;
+mod app;
 mod arriving;
 mod checker;
 mod direct;
@@ -41,6 +42,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
 use crate::terminal::Terminal;
 use accounts::{BenchAccounts, LoggedIn};
+use app::AppOptions;
 use measured::Live;
 use pace::Pace;
 use place::{LocalNode, Place};
@@ -78,6 +80,7 @@ struct Bench<'a> {
 /// # Errors
 /// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
+    AppOptions::validate(arguments)?;
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
     terminal.message(format!("{} · {}", place.shown, describe(arguments)));
@@ -103,6 +106,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
         BenchLoad::Encrypted => Box::pin(encrypted::run(&bench, &server)).await,
         BenchLoad::Mailboxes => Box::pin(mailboxes::run(&bench, &server)).await,
         BenchLoad::Private => Box::pin(private::run(&bench, &server)).await,
+        BenchLoad::App => Box::pin(app::run(&bench, &server)).await,
     };
     progress.abort();
     let figures = Figures {
@@ -113,12 +117,14 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
     finish(terminal, global, setting, figures)
 }
 
-/// Applies the default rate for the storm workload, which compares its phases at a fixed rate.
+/// Applies the default rate of the workloads that always send at a fixed rate.
 fn with_rate(arguments: &BenchArguments) -> BenchArguments {
     let mut arguments = arguments.clone();
-    if arguments.load == BenchLoad::Storm {
-        arguments.rate.get_or_insert(storm::MESSAGES_PER_SECOND);
-    }
+    arguments.rate = arguments.rate.or(match arguments.load {
+        BenchLoad::Storm => Some(storm::MESSAGES_PER_SECOND),
+        BenchLoad::App => Some(app::MESSAGES_PER_SECOND),
+        _ => None,
+    });
     arguments
 }
 
@@ -165,6 +171,13 @@ fn describe(arguments: &BenchArguments) -> String {
             "encrypted: {} messages, then a room of {} members",
             arguments.messages, arguments.members
         ),
+        BenchLoad::App => {
+            let clients = report::name(&AppOptions::of(arguments).clients);
+            format!(
+                "app: {} {clients} clients, {pace}, {seconds} s",
+                arguments.sessions
+            )
+        }
         BenchLoad::Storm => {
             let pairs = arguments.pairs;
             format!("storm: {pairs} pairs, {pace}, {seconds} s baseline, then {seconds} s with sign-ups")
@@ -182,10 +195,16 @@ impl<'a> Bench<'a> {
         } else {
             first.unwrap_or_default()
         };
+        let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait);
+        let accounts = if arguments.load == BenchLoad::App {
+            open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?.opted_in()
+        } else {
+            open(&key)?
+        };
         Ok(Self {
             arguments,
             terminal: terminal.clone(),
-            accounts: BenchAccounts::open(&place.accounts_file, &key, arguments.login_wait)?,
+            accounts,
             addresses,
             everywhere: place.server,
             live: Arc::default(),

@@ -5,6 +5,11 @@ use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
 
+const PAIRS: u32 = 8;
+const ROOMS: u32 = 1;
+const MESSAGES: u32 = 20_000;
+const WINDOW: u32 = 32;
+
 /// Benchmark workloads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum BenchLoad {
@@ -28,6 +33,17 @@ pub enum BenchLoad {
     Mailboxes,
     /// Latency between two private contacts, with their encryption, one message at a time
     Private,
+    /// A chat app's traffic: room and one-to-one messages with typing, read receipts and conversation list syncs
+    App,
+}
+
+/// Client behaviours of the app workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum BenchClients {
+    /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page do
+    App,
+    /// Only send messages and confirm deliveries
+    Bare,
 }
 
 /// `tim bench`.
@@ -37,19 +53,25 @@ pub struct BenchArguments {
     #[arg(value_enum, default_value = "direct", value_name = "LOAD")]
     pub load: BenchLoad,
     /// Number of sender-receiver pairs
-    #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long, default_value_t = PAIRS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub pairs: u32,
     /// Make each receiver the sender of the next pair, so that N pairs need N+1 connections instead of 2N
     #[arg(long)]
     pub chain: bool,
     /// Number of rooms, each with one sender
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(long, default_value_t = ROOMS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rooms: u32,
     /// Number of messages for the encrypted workload, which sends one at a time and ignores --duration
-    #[arg(long, default_value_t = 20_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, default_value_t = MESSAGES, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub messages: u32,
-    /// Online members per room
-    #[arg(long, default_value_t = 50, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=60_000))]
+    /// Online members per room; the app workload defaults to 16
+    #[arg(
+        long,
+        default_value_t = 50,
+        default_value_if("load", "app", "16"),
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(2..=60_000)
+    )]
     pub members: u32,
     /// Additional offline members per room; each is registered once, at the cost of one password hash
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
@@ -57,9 +79,21 @@ pub struct BenchArguments {
     /// Online members per room that never read; their deliveries are not checked
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=60_000))]
     pub silent: u32,
-    /// Number of sessions for the idle, reconnect and logins workloads
-    #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=60_000))]
+    /// Number of sessions for the idle, reconnect, logins and app workloads; app defaults to 1024
+    #[arg(
+        long,
+        default_value_t = 1_000,
+        default_value_if("load", "app", "1024"),
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=60_000)
+    )]
     pub sessions: u32,
+    /// Friends per account in the app workload, of which it writes to five (default: 31)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=999))]
+    pub friends: Option<u32>,
+    /// Client behaviour in the app workload (default: app)
+    #[arg(long, value_enum, value_name = "KIND")]
+    pub clients: Option<BenchClients>,
     /// Unauthenticated connections to hold open during the run (alias: --strangers)
     #[arg(
         long = "unauthenticated",
@@ -69,11 +103,11 @@ pub struct BenchArguments {
         value_parser = clap::value_parser!(u32).range(0..=60_000)
     )]
     pub strangers: u32,
-    /// Total messages or logins per second, sent without waiting for responses (default: limited only by --window)
+    /// Total messages or logins per second, sent without waiting for responses (default: limited only by --window; 300 for app)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Maximum in-flight messages per sender when --rate is not set
-    #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long, default_value_t = WINDOW, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub window: u32,
     /// Measurement duration; storm runs two phases of this length
     #[arg(long, default_value = "10s", value_parser = parse_duration, value_name = "DURATION")]
@@ -102,4 +136,23 @@ pub struct BenchArguments {
     /// Local cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+}
+
+impl BenchArguments {
+    /// Returns a flag that differs from its default and has no effect on the app workload.
+    pub fn flag_unused_by_app(&self) -> Option<&'static str> {
+        let flags = [
+            ("--pairs", self.pairs != PAIRS),
+            ("--chain", self.chain),
+            ("--rooms", self.rooms != ROOMS),
+            ("--messages", self.messages != MESSAGES),
+            ("--absent", self.absent > 0),
+            ("--silent", self.silent > 0),
+            ("--window", self.window != WINDOW),
+            ("--no-friends", self.no_friends),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(flag, is_set)| is_set.then_some(flag))
+    }
 }

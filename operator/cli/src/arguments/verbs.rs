@@ -187,6 +187,7 @@ Examples
 Examples
   tim bench                            run 8 pairs at full speed for 10 s on the local cluster
   tim bench direct --pairs 32 --rate 4000 --duration 1m
+  tim bench app --rate 200             add an app's typing, read receipts and list syncs
   tim bench idle --sessions 5000       measure memory per connected client
   tim bench reconnect --sessions 5000  kill a local node and measure client failover time
   tim bench relay --url ws://127.0.0.1:5080/tim --output json")]

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
+use tim_client::messenger::MessengerOptions;
 use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{AccountError, Client, ConnectError, Credentials, Events, Options, Server, register};
 use tim_local::file::{Readers, read_optional, write_atomically};
@@ -56,6 +57,8 @@ pub(super) struct BenchAccounts {
     keeps_none: AtomicBool,
     /// Delay between connecting and logging in.
     login_wait: Duration,
+    /// Set if logins opt in to the messenger extension.
+    messenger: Option<MessengerOptions>,
 }
 
 /// A logged-in account.
@@ -80,7 +83,16 @@ impl BenchAccounts {
             registers: AtomicBool::new(false),
             keeps_none: AtomicBool::new(false),
             login_wait,
+            messenger: None,
         })
+    }
+
+    /// Makes logins opt in to the messenger extension and name their device, as the chat page does.
+    pub(super) fn opted_in(self) -> Self {
+        Self {
+            messenger: Some(MessengerOptions::default().device("tim-bench")),
+            ..self
+        }
     }
 
     /// Registers the accounts up to a number.
@@ -269,10 +281,10 @@ impl BenchAccounts {
         options.resource = "tim bench".into();
         options.login_wait = self.login_wait;
         adjust(&mut options);
-        let connected = match Client::connect(options.clone()).await {
+        let connected = match self.start_client(options.clone()).await {
             Err(ConnectError::LoginRefused(rejection)) if rejection.code() != Some(ErrorCode::OverEntry) => {
                 self.register(number, &server).await?;
-                Client::connect(options).await
+                self.start_client(options).await
             }
             other => other,
         };
@@ -280,6 +292,13 @@ impl BenchAccounts {
             let node = client.node().to_owned();
             LoggedIn { client, events, node }
         }))
+    }
+
+    async fn start_client(&self, options: Options) -> Result<(Client, Events), ConnectError> {
+        match self.messenger.clone() {
+            Some(messenger) => Box::pin(Client::connect_messenger(options, messenger)).await,
+            None => Box::pin(Client::connect(options)).await,
+        }
     }
 
     fn not_logged_in(&self, number: usize, error: &ConnectError) -> Failure {

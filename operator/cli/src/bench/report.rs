@@ -2,6 +2,7 @@
 
 mod lines;
 
+use super::app::AppOptions;
 use super::checker::Findings;
 use super::measured::{Live, Percentiles};
 use super::server_load::{ProcessMemory, ServerFigures};
@@ -27,7 +28,7 @@ pub struct BenchDocument {
     pub setting: Setting,
     /// Benchmark results.
     pub figures: Figures,
-    /// True if no message was lost, duplicated, reordered or unanswered.
+    /// True if no message was lost, duplicated, reordered or unanswered, and no list or read position was wrong (app).
     pub passed: bool,
 }
 
@@ -45,13 +46,13 @@ pub struct Setting {
     pub chain: bool,
     /// Number of rooms, each with one sender (rooms).
     pub rooms: u32,
-    /// Online members per room (rooms).
+    /// Online members per room (rooms, app).
     pub members: u32,
     /// Offline members per room (rooms).
     pub absent: u32,
     /// Online members per room that never read (rooms).
     pub silent: u32,
-    /// Sessions or accounts (idle, reconnect, logins).
+    /// Sessions or accounts (idle, reconnect, logins, app).
     pub sessions: u32,
     /// Requested number of unauthenticated connections (`--unauthenticated`).
     pub strangers: u32,
@@ -63,6 +64,19 @@ pub struct Setting {
     pub payload_bytes: u32,
     /// Requested duration, in seconds.
     pub duration_seconds: f64,
+    /// Further parameters (app).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app: Option<AppSetting>,
+}
+
+/// Parameters of the app workload.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppSetting {
+    /// Client behaviour: `app` or `bare`.
+    pub clients: String,
+    /// Friends per account.
+    pub friends: u32,
 }
 
 /// Benchmark results.
@@ -71,10 +85,10 @@ pub struct Setting {
 pub struct Figures {
     /// Measured duration, in seconds.
     pub seconds: f64,
-    /// Messages stored (direct, rooms, storm) or delivered (relay), sessions held (idle) or restored (reconnect), or
+    /// Messages stored (direct, rooms, storm, app) or delivered (relay), sessions held (idle) or restored (reconnect), or
     /// logins completed (logins).
     pub operations: u64,
-    /// Send-to-acknowledgement latency (direct, rooms, storm baseline), or connect-to-login latency (logins).
+    /// Send-to-acknowledgement latency (direct, rooms, storm baseline, app), or connect-to-login latency (logins).
     pub echo: Option<Percentiles>,
     /// Send-to-delivery latency.
     pub delivery: Option<Percentiles>,
@@ -97,8 +111,38 @@ pub struct Figures {
     /// End-to-end encryption results (encrypted).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionFigures>,
+    /// Requests other than messages (app).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app: Option<AppFigures>,
     /// Unauthenticated connections open at the end of the run.
     pub strangers: u64,
+}
+
+/// Results of the app workload.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppFigures {
+    /// The requests that began during the measurement, by kind.
+    pub requests: Vec<RequestFigures>,
+}
+
+/// Results of one kind of request.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestFigures {
+    /// `typing`, `read` or `sync`. A sync of several pages counts once.
+    pub kind: String,
+    /// Number of requests, including the failed ones.
+    pub count: u64,
+    /// Requests per stored message.
+    pub per_message: f64,
+    /// Requests that were rejected, timed out or lost their connection. They do not fail the run.
+    pub errors: u64,
+    /// The most recent error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
+    /// Request-to-response latency of the successful requests.
+    pub latency: Option<Percentiles>,
 }
 
 /// End-to-end encryption results.
@@ -193,6 +237,15 @@ pub struct Checks {
     /// Reason for the most recent rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<String>,
+    /// Entries of the final conversation lists that are missing, extra, or have a wrong last message or unread count (app).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_conversations: Option<u64>,
+    /// Wrong read positions in the final conversation lists, of the account or its peer (app).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_read_positions: Option<u64>,
+    /// The first wrong list entry, with its expected value (app).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_mismatch: Option<String>,
 }
 
 impl Checks {
@@ -209,6 +262,7 @@ impl Checks {
             unanswered: live.unanswered.load(Ordering::Relaxed),
             reconnects: live.reconnects.load(Ordering::Relaxed),
             last_refusal: live.last_refusal.lock().clone(),
+            ..Self::default()
         }
     }
 
@@ -219,6 +273,8 @@ impl Checks {
             (self.duplicated, "duplicated"),
             (self.reordered, "out of order"),
             (self.unanswered, "unanswered"),
+            (self.wrong_conversations.unwrap_or(0), "wrong list entries"),
+            (self.wrong_read_positions.unwrap_or(0), "wrong read positions"),
         ]
         .into_iter()
         .filter(|(number, _)| *number > 0)
@@ -230,7 +286,7 @@ impl Checks {
 impl Setting {
     pub(super) fn of(arguments: &BenchArguments, addresses: &[Address]) -> Self {
         Self {
-            load: name(arguments.load),
+            load: name(&arguments.load),
             addresses: addresses.iter().map(ToString::to_string).collect(),
             pairs: arguments.pairs,
             chain: arguments.chain,
@@ -244,12 +300,21 @@ impl Setting {
             window: arguments.window,
             payload_bytes: arguments.payload,
             duration_seconds: arguments.duration.as_secs_f64(),
+            app: (arguments.load == BenchLoad::App).then(|| {
+                let options = AppOptions::of(arguments);
+                AppSetting {
+                    clients: name(&options.clients),
+                    friends: options.friends,
+                }
+            }),
         }
     }
 }
 
-fn name(load: BenchLoad) -> String {
-    load.to_possible_value()
+/// Returns a value's name on the command line.
+pub(super) fn name(choice: &impl ValueEnum) -> String {
+    choice
+        .to_possible_value()
         .map(|value| value.get_name().to_owned())
         .unwrap_or_default()
 }

@@ -2,7 +2,7 @@
 
 use super::super::measured::Percentiles;
 use super::super::server_load::ServerFigures;
-use super::{BenchDocument, FirstLogins, Reconnects, Storm};
+use super::{BenchDocument, Checks, FirstLogins, Reconnects, RequestFigures, Storm};
 use crate::quantity::{bytes, count};
 
 impl BenchDocument {
@@ -41,7 +41,11 @@ impl BenchDocument {
                 encryption.ciphertext_bytes, encryption.frame_bytes, encryption.history_page_requests
             ));
         }
+        if let Some(app) = &figures.app {
+            lines.extend(request_lines(&app.requests));
+        }
         lines.push(self.checked());
+        lines.extend(list_lines(&figures.checks));
         if let Some(server) = &figures.server {
             lines.push(self.server(server));
         }
@@ -148,6 +152,41 @@ fn times(what: &str, times: &Percentiles) -> String {
     )
 }
 
+fn request_lines(requests: &[RequestFigures]) -> Vec<String> {
+    let (mut lines, mut mix, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    for request in requests {
+        let kind = &request.kind;
+        lines.extend(request.latency.map(|latency| times(kind, &latency)));
+        mix.push(format!("{:.2} {kind}", request.per_message));
+        errors.extend(request.last_error.as_ref().map(|last| {
+            let (errors, last) = (count(request.errors), crate::table::cut(last, 60));
+            format!(
+                "errors    {errors} of {} {kind} (last: {last})",
+                count(request.count)
+            )
+        }));
+    }
+    lines.push(format!("requests  per message: {}", mix.join("   ")));
+    lines.extend(errors);
+    lines
+}
+
+fn list_lines(checks: &Checks) -> Vec<String> {
+    let wrong = checks.wrong_conversations.zip(checks.wrong_read_positions);
+    let counts = wrong.map(|(entries, positions)| {
+        format!(
+            "lists     {} wrong entries   {} wrong read positions",
+            count(entries),
+            count(positions)
+        )
+    });
+    let first = checks
+        .first_mismatch
+        .iter()
+        .map(|first| format!("first     {first}"));
+    counts.into_iter().chain(first).collect()
+}
+
 fn storm_lines(storm: &Storm, alone: Option<&Percentiles>) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(beside) = &storm.echo {
@@ -212,7 +251,7 @@ fn first_logins(first: &FirstLogins) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Checks, Figures, Setting};
+    use super::super::{AppFigures, Figures, Setting};
     use super::*;
 
     fn row(p99_milliseconds: f64) -> Option<Percentiles> {
@@ -242,6 +281,7 @@ mod tests {
             window: 1,
             payload_bytes: 64,
             duration_seconds: 1.0,
+            app: None,
         };
         BenchDocument::new(setting, figures).lines().join("\n")
     }
@@ -303,6 +343,43 @@ mod tests {
             ..Checks::default()
         };
         assert_eq!(checks.violations(), ["3 unanswered"]);
+    }
+
+    #[test]
+    fn app_report_shows_requests_and_fails_on_wrong_lists() {
+        let checks = Checks {
+            wrong_conversations: Some(2),
+            wrong_read_positions: Some(1),
+            ..Checks::default()
+        };
+        assert_eq!(
+            checks.violations(),
+            ["2 wrong list entries", "1 wrong read positions"]
+        );
+        let requests = vec![RequestFigures {
+            kind: "read".into(),
+            count: 5,
+            per_message: 2.5,
+            errors: 2,
+            last_error: Some("overloaded".into()),
+            latency: row(7.0),
+        }];
+        let text = shown(
+            "app",
+            Figures {
+                checks,
+                app: Some(AppFigures { requests }),
+                ..Figures::default()
+            },
+        );
+        for part in [
+            "2.50 read",
+            "p99 7.00 ms",
+            "2 of 5 read (last: overloaded)",
+            "2 wrong entries",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
     }
 
     #[test]

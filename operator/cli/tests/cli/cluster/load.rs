@@ -209,6 +209,38 @@ fn bench_recreates_missing_rooms() {
     }
 }
 
+#[test]
+#[ignore = "starts processes"]
+fn app_workload_passes_its_checks_and_reuses_its_accounts() {
+    let place = place();
+    let up = place.run(&["up", "chat.yaml", "--detach"]);
+    assert_eq!(up.status.code(), Some(0), "{}", place.logs());
+    place.await_healthy(3);
+    // The bare clients leave unread messages for the second run.
+    for clients in ["bare", "app"] {
+        let sizes = "--sessions 16 --friends 3 --members 4 --rate 30 --duration 2s";
+        let arguments: Vec<&str> = ["app", "--clients", clients]
+            .into_iter()
+            .chain(sizes.split(' '))
+            .collect();
+        let figures = &measured(&place, &arguments)["figures"];
+        let checks = &figures["checks"];
+        assert_eq!(figures["operations"], 60, "{figures:#}");
+        assert!(
+            checks["delivered"].as_u64() > checks["stored"].as_u64(),
+            "{checks:#}"
+        );
+        assert!(
+            checks["wrongConversations"] == 0 && checks["wrongReadPositions"] == 0,
+            "{checks:#}"
+        );
+        let requests = figures["app"]["requests"].as_array().unwrap();
+        let is_sent: Vec<bool> = requests.iter().map(|kind| kind["latency"].is_object()).collect();
+        assert_eq!(is_sent, [clients == "app"; 3], "{figures:#}");
+    }
+    assert_eq!(place.exit_code(&["down"]), 0);
+}
+
 fn the_split_outlives_a_new_start(place: &Place) {
     let again = place.run(&["up", "chat.yaml", "--detach"]);
     assert_eq!(again.status.code(), Some(0), "{}", place.logs());

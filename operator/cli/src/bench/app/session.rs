@@ -1,0 +1,383 @@
+//! The task of one account: sends its messages and the requests of its [`Behaviour`], and keeps a [`Record`].
+
+use super::behaviour::{Behaviour, Input, Request};
+use super::checker::{Numbered, Record};
+use super::directory::Directory;
+use super::samples::Samples;
+use super::schedule::{Schedule, WARM_UP};
+use super::setup::{self, Account};
+use super::topology::Conversation;
+use crate::bench::measured::Live;
+use crate::bench::{Bench, payload};
+use crate::failure::Outcome;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use parking_lot::Mutex;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+use tim_client::messenger::{Chat, ConversationList, Update};
+use tim_client::wire::TimMessage;
+use tim_client::wire::structs::operation;
+use tim_client::{Client, Event, Events, RequestError, SendError, Sent};
+use tokio::sync::oneshot;
+
+/// The share of room messages that arrive while the user is looking at the room. It sees every direct message.
+const SEEN_IN_ROOM: f64 = 0.25;
+
+/// State shared by all sessions.
+pub(super) struct Shared {
+    pub(super) schedule: Schedule,
+    /// The start of the run, from which the schedule counts.
+    pub(super) origin: Instant,
+    /// By when every message and request has an outcome, unless its client is stuck.
+    pub(super) timeout: Duration,
+    pub(super) samples: Mutex<Samples>,
+    /// Scheduled messages without an outcome.
+    pub(super) n_pending: AtomicU64,
+    /// Deliveries that the acknowledged messages must cause.
+    pub(super) n_expected_deliveries: AtomicU64,
+    /// Whether the measurement has ended.
+    pub(super) has_ended: AtomicBool,
+    directory: Directory,
+    live: Arc<Live>,
+    payload_bytes: usize,
+}
+
+impl Shared {
+    pub(super) fn new(bench: &Bench<'_>, schedule: Schedule, directory: Directory) -> Self {
+        Self {
+            origin: Instant::now(),
+            timeout: bench.arguments.answer_timeout + super::TIMEOUT_MARGIN,
+            samples: Mutex::default(),
+            n_pending: AtomicU64::new(schedule.n_sent as u64),
+            n_expected_deliveries: AtomicU64::new(0),
+            has_ended: AtomicBool::new(false),
+            schedule,
+            directory,
+            live: Arc::clone(&bench.live),
+            payload_bytes: bench.payload_bytes(),
+        }
+    }
+
+    /// Returns a message's latency so far, unless it belongs to the warm-up.
+    fn latency(&self, number: usize, now: Duration) -> Option<Duration> {
+        let due = self.schedule.sent_at(number).filter(|due| *due >= WARM_UP)?;
+        Some(now.saturating_sub(due))
+    }
+}
+
+enum Completion {
+    Message(usize, Result<Sent, SendError>),
+    Request {
+        request: Request,
+        /// Set if it counts for the measurement.
+        started: Option<Duration>,
+        outcome: Result<(), RequestError>,
+        /// A sync returns the list that it has taken.
+        list: Option<ConversationList>,
+    },
+}
+
+pub(super) struct Session {
+    shared: Arc<Shared>,
+    account: usize,
+    client: Arc<Client>,
+    /// Taken by [`Self::run`].
+    events: Option<Events>,
+    list: ConversationList,
+    behaviour: Behaviour,
+    /// The numbers of the messages that remain to be typed, and to be sent.
+    to_type: VecDeque<usize>,
+    to_send: VecDeque<usize>,
+    /// Limited by the schedule, the behaviour's intervals and the response timeout.
+    in_flight: FuturesUnordered<BoxFuture<'static, Completion>>,
+    /// The highest `mid` delivered in each conversation.
+    highest: HashMap<Conversation, i64>,
+    record: Record,
+}
+
+impl Session {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        account: Account,
+        behaviour: Behaviour,
+        numbers: Vec<usize>,
+    ) -> Self {
+        Self {
+            record: Record {
+                before: shared.directory.summarise(account.number, &account.list),
+                ..Record::default()
+            },
+            shared,
+            account: account.number,
+            client: Arc::new(account.client),
+            events: Some(account.events),
+            list: account.list,
+            behaviour,
+            to_type: numbers.clone().into(),
+            to_send: numbers.into(),
+            in_flight: FuturesUnordered::new(),
+            highest: HashMap::new(),
+        }
+    }
+
+    /// Runs until the sender of `stop` is dropped, and then waits for the requests in flight.
+    pub(super) async fn run(mut self, stop: oneshot::Receiver<()>) -> Self {
+        if let Some(events) = self.events.take() {
+            tokio::select! {
+                () = self.serve(events) => {}
+                _ = stop => {}
+            }
+        }
+        let deadline = tokio::time::Instant::now() + self.shared.timeout;
+        while let Ok(Some(completion)) = tokio::time::timeout_at(deadline, self.in_flight.next()).await {
+            self.complete(completion);
+        }
+        self
+    }
+
+    /// Syncs the list a last time, and logs out.
+    pub(super) async fn finish(mut self) -> Outcome<Record> {
+        setup::sync(&self.client, &mut self.list).await?;
+        self.record.after = self.shared.directory.summarise(self.account, &self.list);
+        Ok(self.record)
+    }
+
+    async fn serve(&mut self, mut events: Events) {
+        let origin = tokio::time::Instant::from_std(self.shared.origin);
+        let mut timer = std::pin::pin!(tokio::time::sleep_until(origin));
+        loop {
+            self.send_due().await;
+            let due = self.deadline().map(|due| origin + due);
+            if let Some(due) = due.filter(|due| *due != timer.deadline()) {
+                timer.as_mut().reset(due);
+            }
+            tokio::select! {
+                biased;
+                Some(completion) = self.in_flight.next() => self.complete(completion),
+                Some(event) = events.next() => self.receive(&event).await,
+                () = &mut timer, if due.is_some() => {}
+                // The client has closed, and nothing remains to be sent.
+                else => return,
+            }
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.shared.origin.elapsed()
+    }
+
+    fn next_keystroke(&self) -> Option<Duration> {
+        Some(self.shared.schedule.typed_at(*self.to_type.front()?))
+    }
+
+    fn next_message(&self) -> Option<Duration> {
+        self.shared.schedule.sent_at(*self.to_send.front()?)
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        let times = [
+            self.next_keystroke(),
+            self.next_message(),
+            self.behaviour.deadline(),
+        ];
+        times.into_iter().flatten().min()
+    }
+
+    async fn send_due(&mut self) {
+        let now = self.now();
+        while self.next_keystroke().is_some_and(|due| due <= now)
+            && let Some(number) = self.to_type.pop_front()
+        {
+            let conversation = self.shared.schedule.messages[number].conversation;
+            if let Some(request) = self.behaviour.keystroke(conversation, now) {
+                self.start(request, now);
+            }
+        }
+        while let Some(due) = self.next_message().filter(|due| *due <= now)
+            && let Some(number) = self.to_send.pop_front()
+        {
+            self.send(number, due).await;
+        }
+        while let Some(request) = self.behaviour.poll(now) {
+            self.start(request, now);
+        }
+    }
+
+    async fn send(&mut self, number: usize, due: Duration) {
+        let shared = &self.shared;
+        let chat = shared
+            .directory
+            .chat(self.account, shared.schedule.messages[number].conversation);
+        let message = TimMessage {
+            data_string: Some(payload::write(number as u64, due, shared.payload_bytes)),
+            ..chat.message(operation::NORMAL)
+        };
+        // Awaited here, so that the messages are queued in order.
+        match self.client.submit(message).await {
+            Ok(receipt) => {
+                Live::raise(&self.shared.live.sent);
+                self.in_flight.push(Box::pin(
+                    async move { Completion::Message(number, receipt.await) },
+                ));
+            }
+            Err(error) => self.complete(Completion::Message(number, Err(error))),
+        }
+    }
+
+    fn start(&mut self, request: Request, now: Duration) {
+        if let Request::Read(conversation, mid) = request {
+            self.record.reads.entry(conversation).or_default().requested = mid;
+        }
+        let (shared, client, account) = (Arc::clone(&self.shared), Arc::clone(&self.client), self.account);
+        let started = (now >= WARM_UP && !shared.has_ended.load(Ordering::Relaxed)).then_some(now);
+        let mut list = (request == Request::Sync).then(|| std::mem::take(&mut self.list));
+        self.in_flight.push(Box::pin(async move {
+            let chat = |conversation| shared.directory.chat(account, conversation);
+            let outcome = match request {
+                Request::Typing(conversation) => client.send_typing(chat(conversation)).await,
+                Request::Read(conversation, mid) => client.mark_read(chat(conversation), mid).await,
+                Request::Sync => client.sync_conversations(list.get_or_insert_default()).await,
+            };
+            Completion::Request {
+                request,
+                started,
+                outcome,
+                list,
+            }
+        }));
+    }
+
+    fn complete(&mut self, completion: Completion) {
+        let now = self.now();
+        match completion {
+            Completion::Message(number, outcome) => {
+                match outcome {
+                    Ok(sent) => self.acknowledged(number, sent.mid.unwrap_or(0), now),
+                    Err(SendError::Timeout) => Live::raise(&self.shared.live.unanswered),
+                    Err(error) => self.shared.live.refuse(error.to_string()),
+                }
+                self.shared.n_pending.fetch_sub(1, Ordering::Relaxed);
+            }
+            Completion::Request {
+                request,
+                started,
+                outcome,
+                list,
+            } => {
+                if let Some(list) = list {
+                    self.list = list;
+                }
+                self.responded(request, outcome.is_ok(), now);
+                if let Some(started) = started {
+                    let latency = outcome.map(|()| now.saturating_sub(started));
+                    self.shared.samples.lock().record_request(request, latency);
+                }
+            }
+        }
+    }
+
+    fn acknowledged(&mut self, number: usize, mid: i64, now: Duration) {
+        let shared = &self.shared;
+        let conversation = shared.schedule.messages[number].conversation;
+        let receivers = shared.schedule.topology.n_receivers(conversation);
+        shared
+            .n_expected_deliveries
+            .fetch_add(receivers as u64, Ordering::Relaxed);
+        Live::raise(&shared.live.answered);
+        if let Some(latency) = shared.latency(number, now) {
+            shared.samples.lock().echo.record(latency);
+        }
+        self.record.acknowledged.push(Numbered { number, mid });
+        self.behaviour.handle(Input::Sent { conversation, mid }, now);
+    }
+
+    fn responded(&mut self, request: Request, is_ok: bool, now: Duration) {
+        let input = match request {
+            Request::Sync if is_ok => Input::SyncSucceeded,
+            Request::Sync => Input::SyncFailed,
+            Request::Read(conversation, mid) if is_ok => {
+                let reads = self.record.reads.entry(conversation).or_default();
+                reads.acknowledged = reads.acknowledged.max(mid);
+                Input::OwnRead { conversation, mid }
+            }
+            Request::Read(..) | Request::Typing(_) => return,
+        };
+        self.behaviour.handle(input, now);
+    }
+
+    async fn receive(&mut self, event: &Event) {
+        let now = self.now();
+        match event {
+            Event::Frame(_) => {
+                for update in self.client.updates(event) {
+                    if let Some(input) = self.input_of(update) {
+                        self.behaviour.handle(input, now);
+                    }
+                }
+            }
+            Event::Reconnecting { .. } => Live::raise(&self.shared.live.reconnects),
+            // The set-up has consumed the event of the first login.
+            Event::Connected { .. } => {
+                self.record
+                    .reconnected_at
+                    .get_or_insert(self.record.delivered.len());
+                self.behaviour.handle(Input::Reconnected, now);
+                // If this fails, the next reconnect repeats the request.
+                self.client.request_offline().await.ok();
+            }
+            Event::Echo(message) => self.delivered(message, now),
+            other => other
+                .messages()
+                .iter()
+                .for_each(|message| self.delivered(message, now)),
+        }
+    }
+
+    fn input_of(&self, update: Update) -> Option<Input> {
+        match update {
+            Update::Changed { .. } => Some(Input::Changed),
+            Update::Read { chat, account, mid } if account == self.client.node() => {
+                let conversation = self.shared.directory.conversation(self.account, &chat)?;
+                Some(Input::OwnRead { conversation, mid })
+            }
+            Update::Read {
+                chat: Chat::Peer(_), ..
+            } => Some(Input::PeerRead),
+            _ => None,
+        }
+    }
+
+    /// Records a delivery, unless it is not a message of this run.
+    fn delivered(&mut self, message: &TimMessage, now: Duration) {
+        let Some((number, _)) = message.data_string.as_deref().and_then(payload::read) else {
+            return;
+        };
+        let (shared, number, mid) = (&self.shared, number as usize, message.mid.unwrap_or(0));
+        let Some(planned) = shared.schedule.messages.get(number) else {
+            return;
+        };
+        self.record.delivered.push(Numbered { number, mid });
+        let conversation = planned.conversation;
+        let highest = self.highest.entry(conversation).or_default();
+        if mid <= *highest || planned.sender == self.account {
+            return;
+        }
+        *highest = mid;
+        Live::raise(&shared.live.delivered);
+        if let Some(latency) = shared.latency(number, now) {
+            shared.samples.lock().delivery.record(latency);
+        }
+        let is_seen = matches!(conversation, Conversation::Direct(..)) || rand::random_bool(SEEN_IN_ROOM);
+        self.behaviour.handle(
+            Input::Received {
+                conversation,
+                mid,
+                is_seen,
+            },
+            now,
+        );
+    }
+}
