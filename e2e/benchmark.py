@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from benchmarks.app import app
 from benchmarks.backup import backup
 from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
@@ -156,6 +157,23 @@ def parse() -> argparse.Namespace:
     part.add_argument("--nodes", nargs="+", type=positive, default=[1, 3, 6])
     part.add_argument("--conversations", type=positive, default=1_000)
     part.add_argument("--rate", type=positive, help="messages/s (default: one message in flight per conversation)")
+    part = parts.add_parser("app", parents=[sizes], help="add an app's typing, read receipts and list syncs")
+    part.set_defaults(part=app)
+    part.add_argument("--database", choices=DATABASES, default="sqlite")
+    part.add_argument("--sessions", type=positive, default=1_024, help="online accounts, a multiple of 32")
+    part.add_argument("--clients", nargs="+", choices=["bare", "app"], default=["bare", "app"])
+    mode = part.add_mutually_exclusive_group()
+    mode.add_argument("--rates", nargs="+", type=positive, default=[300], help="messages/s (default: 300)")
+    mode.add_argument(
+        "--highest-rate",
+        dest="p99_millis",
+        nargs="?",
+        type=positive,
+        const=100,
+        help="find the highest rate with a delivery p99 under this many ms (default: 100)",
+    )
+    part.add_argument("--start-rate", type=positive, help="of that search (default: 2,000 for bare, 200 for app)")
+    part.add_argument("--top-statements", type=positive, metavar="N", help="list the N most frequent SQL statements")
     part = parts.add_parser("scale-out", parents=[common], help="grow from two units to four under load")
     part.set_defaults(part=scale_out)
     part.add_argument("--node", type=program, help="the tim-node to measure (default: the one beside the CLI)")

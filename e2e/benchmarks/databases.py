@@ -68,8 +68,15 @@ class Postgres:
         self.port = free_port()
         self.dsn = f"postgres://postgres@127.0.0.1:{self.port}/postgres?sslmode=disable"
         run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
+        self.pid = self.start()
+
+    def start(self) -> int:
         self.control("start", "-l", self.data / "log", "-o", f"-h 127.0.0.1 -p {self.port} -k ''")
-        self.pid = int((self.data / "postmaster.pid").read_text().split()[0])
+        return int((self.data / "postmaster.pid").read_text().split()[0])
+
+    def restart(self) -> None:
+        self.control("stop")
+        self.pid = self.start()
 
     def control(self, *arguments: object) -> None:
         run(*self.user, self.bin / "pg_ctl", "-D", self.data, *arguments)
