@@ -30,7 +30,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "TIM_OPERATOR_LEASE", default_value = "tim-operator")]
     pub(crate) lease: String,
 
-    /// Listen address for health, readiness and metrics; [::] covers IPv4 and IPv6
+    /// Listen address for health, readiness and metrics; the default covers IPv4 and IPv6
     #[arg(long, env = "TIM_OPERATOR_LISTEN", default_value = "[::]:8080")]
     pub(crate) listen: SocketAddr,
 

@@ -3,7 +3,7 @@
 //! The order is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, duplicate lookup,
 //! the decision, the writes, the members' cursors. The number of statements is independent of the number of
 //! conversations and, up to the size limit of an INSERT, of messages. Only grants and member lists take statements of
-//! their own. On PostgreSQL, ordinary messages skip the reads ([`cached`]).
+//! their own. On PostgreSQL, ordinary messages skip the reads (`cached`).
 
 mod annotations;
 mod cached;

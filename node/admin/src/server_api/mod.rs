@@ -1,6 +1,6 @@
 //! The server API of tim 2.1: Thrift calls over TCP by console users (section 19.2 of the wire protocol).
 //!
-//! This module drives each connection's protocol [`machine`] from its socket, one call at a time, so a caller that does
+//! This module drives each connection's protocol `machine` from its socket, one call at a time, so a caller that does
 //! not read its responses is not read either. Sizes, durations, connections and concurrent calls are limited. Calls run
 //! the same operations as the other APIs, with the same audit log and rate limits.
 

@@ -2,10 +2,10 @@
 //! tracks each database's health.
 //!
 //! Requests of many sessions are batched: one query per database serves all that arrived while the last one ran
-//! ([`batcher`]). A refusal by a fence triggers a refresh of the map ([`map`]) and is returned as a failure, which
+//! (`batcher`). A refusal by a fence triggers a refresh of the map (`map`) and is returned as a failure, which
 //! every caller retries.
 //!
-//! To expose a new query of the store, add one entry to a [`forward::forward!`] table.
+//! To expose a new query of the store, add one entry to a `forward!` table.
 
 mod accounts;
 mod append;

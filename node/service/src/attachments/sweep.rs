@@ -1,6 +1,6 @@
 //! Deletes attachments whose message is gone, and uploads that have expired.
 //!
-//! [`is_garbage`] is the only rule, for uploads and copies alike. A periodic scan applies it to every record, and the other tasks
+//! `is_garbage` is the only rule, for uploads and copies alike. A periodic scan applies it to every record, and the other tasks
 //! apply it sooner.
 //!
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.

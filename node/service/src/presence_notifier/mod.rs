@@ -2,7 +2,7 @@
 //!
 //! The node that accepts a login reports the account as online. The owners of its presence shard detect that it is
 //! offline, even if its node fails, and repeat the departure until it has been reported. If the owners fail too,
-//! [`stale`] finds the accounts that the outboxes still record as online.
+//! `stale` finds the accounts that the outboxes still record as online.
 //!
 //! Sessions in other data centres count as online, so every data centre detects the end of an account's last session
 //! and notifies only its own clients. Webhooks receive local logins only, and an offline event follows only an online

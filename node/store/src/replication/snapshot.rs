@@ -5,7 +5,7 @@
 //! centre rotates its storage key on its own.
 //!
 //! Accounts are copied first, so the copy includes the task of every deletion that may not have reached all conversations.
-//! A page holds as many whole conversations as fit. A conversation that fits in no page is copied in the parts of [`Part`].
+//! A page holds as many whole conversations as fit. A conversation that fits in no page is copied in the parts of `Part`.
 
 mod checkpoint;
 mod read;

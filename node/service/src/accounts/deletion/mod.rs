@@ -8,7 +8,7 @@
 //!    cursors and lists are removed, and finally the task.
 //!
 //! Every step is idempotent, so no progress is shared between nodes. The node that owns the task in the current view
-//! ([`is_our_turn`]) runs it, and the next owner restarts it if that node fails. Rows that a repartition is copying are
+//! (`is_our_turn`) runs it, and the next owner restarts it if that node fails. Rows that a repartition is copying are
 //! erased after the copy.
 
 mod address;
