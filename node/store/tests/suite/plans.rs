@@ -63,51 +63,60 @@ const SEARCHES: [(&str, &str); 10] = [
 const WITHOUT_INDEX: &str = "m.timestamp_ns <=";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn postgres_reads_no_whole_table() {
+    Box::pin(check(Engine::Postgres)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn full_no_statement_of_the_hot_path_reads_a_whole_table() {
-    let mut offenders = Vec::new();
-    for (engine, title) in [
-        (Engine::Sqlite, "SQLite"),
-        (Engine::Postgres, "PostgreSQL"),
-        (Engine::MariaDb, "MariaDB"),
-    ] {
-        let fresh = Fresh::new(engine).await;
-        let database = fresh.node().await;
-        support::migrate_online(&database).await;
-        let pairs = fill(&database).await;
-        messenger::fill(&database, &pairs).await;
-        outside::fill(&database, &pairs).await;
-        push::register(&database, &pairs).await;
-        account_keys::fill(&database, &pairs).await;
-        let encrypted = encryption::fill(&database).await;
-        let mut filled = rooms::fill(&database).await;
-        analyze(&fresh).await;
-        database.explain_from_now_on();
-        chat(&database, &pairs).await;
-        messenger::read(&database, &pairs[PAIRS / 2]).await;
-        account_keys::remove_device(&database, &pairs[PAIRS / 2]).await;
-        encryption::start_session(&database, &encrypted[PAIRS / 2]).await;
-        rooms::talk(&database, &mut filled[ROOM]).await;
-        inbox::list(&database, &pairs[0].other, pairs[0].id).await;
-        outside::hand_over(&database, &pairs[0]).await;
-        push::wake(&database, &pairs[0], filled[ROOM].conversation).await;
-        outside::look_through(&database).await;
-        forgetting::old_messages(&database).await;
-        forgetting::an_account(&database, &pairs[PAIRS / 3], &filled[ROOM]).await;
-        let site = replication::fill(&fresh).await;
-        analyze(&fresh).await;
-        site.database.explain_from_now_on();
-        replication::replicate(&site).await;
-        outside::hand_over_a_half(&fresh, &database).await;
-        let mut explained = database.explained();
-        let mut replicated = site.database.explained();
-        replicated.retain(|one| explained.iter().all(|known| known.text != one.text));
-        explained.extend(replicated);
-        explained.extend(federated(engine).await);
-        assert!(explained.len() > 12, "{title}: {}", explained.len());
-        offenders.extend(explained.iter().filter(|one| reads_too_much(one)).cloned());
-    }
-    assert!(offenders.is_empty(), "{offenders:#?}");
+async fn full_sqlite_reads_no_whole_table() {
+    Box::pin(check(Engine::Sqlite)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn full_mariadb_reads_no_whole_table() {
+    Box::pin(check(Engine::MariaDb)).await;
+}
+
+async fn check(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    support::migrate_online(&database).await;
+    let pairs = fill(&database).await;
+    messenger::fill(&database, &pairs).await;
+    outside::fill(&database, &pairs).await;
+    push::register(&database, &pairs).await;
+    account_keys::fill(&database, &pairs).await;
+    let encrypted = encryption::fill(&database).await;
+    let mut filled = rooms::fill(&database).await;
+    analyze(&fresh).await;
+    database.explain_from_now_on();
+    chat(&database, &pairs).await;
+    messenger::read(&database, &pairs[PAIRS / 2]).await;
+    account_keys::remove_device(&database, &pairs[PAIRS / 2]).await;
+    encryption::start_session(&database, &encrypted[PAIRS / 2]).await;
+    rooms::talk(&database, &mut filled[ROOM]).await;
+    inbox::list(&database, &pairs[0].other, pairs[0].id).await;
+    outside::hand_over(&database, &pairs[0]).await;
+    push::wake(&database, &pairs[0], filled[ROOM].conversation).await;
+    outside::look_through(&database).await;
+    forgetting::old_messages(&database).await;
+    forgetting::an_account(&database, &pairs[PAIRS / 3], &filled[ROOM]).await;
+    let site = replication::fill(&fresh).await;
+    analyze(&fresh).await;
+    site.database.explain_from_now_on();
+    replication::replicate(&site).await;
+    outside::hand_over_a_half(&fresh, &database).await;
+    let mut explained = database.explained();
+    let mut replicated = site.database.explained();
+    replicated.retain(|one| explained.iter().all(|known| known.text != one.text));
+    explained.extend(replicated);
+    explained.extend(federated(engine).await);
+    assert!(explained.len() > 12, "{}", explained.len());
+    explained.retain(reads_too_much);
+    assert!(explained.is_empty(), "{explained:#?}");
 }
 
 /// Returns the statements of conversations between addresses. They need a database without data centres.

@@ -68,8 +68,8 @@ async fn full_sqlite_reads_no_whole_table() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn full_postgres_reads_no_whole_table() {
+#[ignore = "needs a database server"]
+async fn postgres_reads_no_whole_table() {
     Box::pin(check(Engine::Postgres)).await;
 }
 
