@@ -206,7 +206,11 @@ upgrade_tier() {
 
 docs_tier() { RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --no-deps --quiet; }
 
-simulation_tier() { step "simulation, $SIMULATION_SEEDS seeds" cargo sim --seeds "$SIMULATION_SEEDS" --from 1; }
+# Optimised, because that is over ten times faster.
+simulation_tier() {
+    step "long simulator tests" cargo test --locked --profile simulation -p tim-simulator --test simulations -- --ignored
+    step "simulation, $SIMULATION_SEEDS seeds" cargo sim --seeds "$SIMULATION_SEEDS" --from 1
+}
 
 fuzz_tier() { step "fuzz every decoder, $FUZZ_SECONDS s in all" node/testing/fuzz/run "$FUZZ_SECONDS"; }
 
