@@ -44,7 +44,7 @@ type Located = Admitted<(Log, Option<Seq>)>;
 /// The result of translating a foreign cursor.
 #[derive(Debug, Clone, Copy)]
 enum Translated {
-    /// It names an event that is not stored here.
+    /// It names an event that has yet to arrive.
     Missing,
     /// The local cursor is at least as far.
     Behind,
@@ -64,8 +64,8 @@ impl Database {
         .await
     }
 
-    /// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names an event that is
-    /// not stored here. Only a cursor that moves becomes owed to the other peers, so relaying ends. Safe to repeat.
+    /// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names an event that has
+    /// yet to arrive. Only a cursor that moves becomes owed to the other peers, so relaying ends. Safe to repeat.
     pub async fn merge_cursors(
         &self,
         from: DataCenterNumber,
@@ -243,7 +243,7 @@ impl Transaction {
         Ok(translated)
     }
 
-    /// Returns how far the local log consists of `heads`, their ancestors and entries up to `local`; `None` if a head is missing.
+    /// Returns how far the local log consists of `heads`, their ancestors and entries up to `local`; `None` if a head has yet to arrive.
     /// `found` are the stored events with the `mid`s of the heads.
     async fn confirmed_prefix(
         &self,
@@ -253,9 +253,9 @@ impl Transaction {
         local: Seq,
     ) -> Result<Option<Seq>, StoreError> {
         found.retain(|record| heads.contains(&record.event()));
-        let is_present =
-            |head: &EventRef| log.covers(head) || found.iter().any(|record| record.event() == *head);
-        if !heads.iter().all(is_present) {
+        let is_settled =
+            |head: &EventRef| log.may_hide(head) || found.iter().any(|record| record.event() == *head);
+        if !heads.iter().all(is_settled) {
             return Ok(None);
         }
         // Every event follows the entries that are older than replication.

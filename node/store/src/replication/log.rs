@@ -61,6 +61,11 @@ impl Log {
         matches!(&self.replica, Ok(Some(replica)) if replica.floor.covers(event.mid))
     }
 
+    /// Returns whether an event without a row may never arrive.
+    pub(super) fn may_hide(&self, event: &EventRef) -> bool {
+        matches!(&self.replica, Ok(Some(replica)) if replica.floor.may_hide(event.mid))
+    }
+
     fn has_head(&self, event: &EventRef) -> bool {
         matches!(&self.replica, Ok(Some(replica)) if replica.heads.contains(event))
     }

@@ -1,4 +1,4 @@
-//! Replicates delivery cursors. A cursor stays owed until the peer has the events that it names.
+//! Replicates delivery cursors. A cursor stays owed while the peer awaits an event that it names.
 
 use crate::Border;
 use crate::datacenters::states::{self, Pass};

@@ -19,6 +19,15 @@ impl Floor {
         highest.any(|highest| highest.origin() == mid.origin() && mid <= *highest)
     }
 
+    /// Returns whether an absent event may never arrive, so that a cursor must not wait for it.
+    ///
+    /// No peer resends the ancestors of a covered event. If that event was lost instead of deleted, its ancestors of any
+    /// origin can be absent without being covered. All of them have a lower `mid`.
+    #[must_use]
+    pub fn may_hide(&self, mid: Mid) -> bool {
+        self.mids().any(|highest| mid <= highest)
+    }
+
     /// Records that the event with this `mid` was deleted.
     pub fn raise(&mut self, mid: Mid) {
         let place = self.0.partition_point(|highest| highest.origin() < mid.origin());

@@ -515,3 +515,26 @@ fn late_grants_lose_what_belongs_to_a_deleted_account() {
     assert_eq!(left("a", SentMessages::Kept), Some(grants(&["b"])));
     assert_eq!(left("a", SentMessages::Erased), None);
 }
+
+#[test]
+fn floor_may_hide_the_ancestors_of_a_lost_event() {
+    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mut restored = east.clone();
+    let ancestor = west.submit(message(1));
+    east.commit(west.events());
+    east.submit(message(2));
+    west.commit(east.events());
+    restored.clock_ns = 1_000_000_000;
+    let expired = restored.submit(message(3));
+    Arc::make_mut(restored.state.replica.as_mut().unwrap())
+        .floor
+        .raise(expired);
+
+    west.clock_ns = 2_000_000_000;
+    let descendant = west.submit(message(4));
+    let verdicts = restored.commit(west.events().split_off(2));
+    assert!(matches!(verdicts[..], [Verdict::Store { .. }]), "{verdicts:?}");
+    let floor = &restored.state.replica.as_ref().unwrap().floor;
+    assert!(!floor.covers(ancestor) && floor.may_hide(ancestor));
+    assert!(floor.may_hide(expired) && !floor.may_hide(descendant));
+}

@@ -9,6 +9,7 @@ use crate::secrets::contains;
 
 on_every_engine!(
     retention_waits_for_peers_and_a_baseline_replaces_trimmed_events,
+    cursor_does_not_wait_for_an_event_older_than_an_expired_one,
     room_baseline_carries_every_member,
     deleted_account_leaves_events_and_replicas,
 );
@@ -97,6 +98,25 @@ async fn retention_waits_for_peers_and_a_baseline_replaces_trimmed_events(engine
     assert_eq!(east.database.has_events(&wanted).await.unwrap(), [Ok(true)]);
     let newest = east.log(pair.id, 6).await[0].event().unwrap().0;
     assert_eq!(east.page(pair.id, 7, 7).await, Page::End(vec![newest]));
+}
+
+async fn cursor_does_not_wait_for_an_event_older_than_an_expired_one(engine: Engine) {
+    let two = Two::new(engine, &[], &[]).await;
+    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    east.send(pair.message(b"never shipped")).await;
+    west.send(pair.message(b"expired")).await;
+    west.send(pair.message(b"kept")).await;
+    let cursor = CursorId {
+        conversation: pair.id,
+        account: pair.other.clone(),
+        class: DeviceClass(1),
+    };
+    east.confirm(&cursor, 3).await;
+    assert_eq!(east.ship_cursors(west).await, 1);
+    west.settle(1, pair.id, 3, 4).await;
+    keep_newest(west, 1).await;
+    assert_eq!(east.ship_cursors(west).await, 0);
+    assert!(west.cursor(&cursor).await < Some(4));
 }
 
 async fn room_baseline_carries_every_member(engine: Engine) {

@@ -312,11 +312,17 @@ impl Log {
         }
     }
 
-    /// Returns how far a foreign cursor lets the local one advance, or `None` while one of its heads is missing.
+    /// Returns how far a foreign cursor lets the local one advance, or `None` while one of its heads has yet to arrive.
     pub(super) fn translate(&self, account: &AccountId, position: &CursorPosition) -> Option<Seq> {
+        let is_settled = |head: &EventRef| {
+            self.has(*head)
+                || self
+                    .replica()
+                    .is_some_and(|replica| replica.floor.may_hide(head.mid))
+        };
         let heads = match position {
             CursorPosition::Seq(seq) => return Some(self.state.head.min(*seq)),
-            CursorPosition::Heads(heads) if heads.iter().all(|head| self.has(*head)) => heads,
+            CursorPosition::Heads(heads) if heads.iter().all(is_settled) => heads,
             CursorPosition::Heads(_) => return None,
         };
         let newest = heads

@@ -42,6 +42,11 @@ fn data_centers_converge_under_faults() {
     keeps_invariants(1..=SEEDS);
 }
 
+#[test]
+fn cursor_at_an_event_that_never_arrives_is_acknowledged() {
+    assert_eq!(simulate(5_958, None).violations, []);
+}
+
 /// 10,000 seeds, in parts that stay within the time limit of one test.
 macro_rules! thousands {
     ($($name:ident: $from:literal,)*) => {$(
