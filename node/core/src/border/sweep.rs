@@ -41,8 +41,9 @@ pub enum Kind {
     Conversations,
     /// Read positions and preferences. A pass marks their differences but does not wait for them to arrive.
     MemberStates,
-    /// The registers of conversations and their members, which can differ after lost commits although the heads are
-    /// equal. They are never marked as owed: the side that runs the pass sends its own, if the peer has its heads.
+    /// The registers of conversations and their members, and whether a conversation is encrypted. These can differ after
+    /// lost commits although the heads are equal. They are never marked as owed: the side that runs the pass sends its own,
+    /// if the peer has its heads.
     Registers,
     /// Delivery cursors. A pass marks their differences but does not wait for them to arrive. They can differ for as long as a
     /// device has confirmed only one of two concurrent runs of events.

@@ -1,6 +1,5 @@
 //! Reads the baseline of a conversation, a page of room members or key material at a time.
 
-use bytes::Bytes;
 use tim_core::conversation::{
     Baseline, EventRef, Operation, Replica, Room, RoomMember, RoomOperation, Submission,
 };
@@ -52,7 +51,7 @@ pub struct BaselinePage {
 /// A page of a conversation's registers, which repairs a peer's.
 #[derive(Debug, Clone, Default)]
 pub struct RegisterPage {
-    /// Parts of a baseline.
+    /// Parts of a baseline. In an encrypted conversation, the first page also enables encryption.
     pub parts: Vec<Submission>,
     /// The heads after the parts were read. A peer that lacks one must not get the parts, or its members would join and leave
     /// at the wrong entries.
@@ -114,9 +113,17 @@ impl Transaction {
             .member_baselines(id, &Baseline::of_member, after, &mut parts)
             .await?;
         let submit = |part: Baseline| part.into_submission(*id, room.is_some(), MessageKey(rand::random()));
+        let mut parts: Vec<_> = parts.into_iter().map(submit).collect();
+        if after.is_none() && self.only_row(&KEY_EPOCH, (slot, key)).await?.is_some() {
+            parts.push(Submission::encryption_baseline(
+                *id,
+                room.is_some(),
+                MessageKey(rand::random()),
+            ));
+        }
         let latest = self.replica_of(slot, &key).await?.unwrap_or(stored);
         Ok(RegisterPage {
-            parts: parts.into_iter().map(submit).collect(),
+            parts,
             heads: latest.replica.heads,
             next,
         })
@@ -198,14 +205,9 @@ impl Transaction {
             .collect();
         let is_encrypted = self.only_row(&KEY_EPOCH, (slot, key)).await?.is_some();
         if is_encrypted {
-            let operation = match is_room {
-                true => Operation::Room(RoomOperation::Encrypt),
-                false => Operation::Encrypt,
-            };
-            parts.push(Submission::key_baseline(
+            parts.push(Submission::encryption_baseline(
                 *id,
-                operation,
-                Bytes::new(),
+                is_room,
                 MessageKey(rand::random()),
             ));
         }

@@ -16,7 +16,9 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::SlotRange;
 use crate::roster;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table};
+use crate::schema::{
+    ACCOUNT, ACCOUNT_CONVERSATION, KEY_EPOCH, MEMBER, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table,
+};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -291,6 +293,16 @@ impl Transaction {
                 .push(Digest::of_registers(self.slot_in(&row)?, key, &parts));
             page.subjects
                 .insert(key, Subject::Conversation(stored.conversation));
+        }
+        let text = select("key_epoch", &KEY_EPOCH);
+        for row in self
+            .rows(summary("SELECT", KEY_EPOCH.name), &text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 1).map_err(error)?;
+            if let Some(index) = indexes.get(&key) {
+                page.digests[*index].mark_encrypted();
+            }
         }
         let text = select("account, standing, sealed", &ROOM_MEMBER);
         for row in self

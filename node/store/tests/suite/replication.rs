@@ -29,6 +29,7 @@ on_every_engine!(
     replicated_conversation_is_never_written_without_events,
     log_reads_are_limited_and_isolate_damage,
     events_after_a_damaged_one_are_replicated,
+    register_repair_enables_encryption,
 );
 
 /// Two data centres in which alice and bob were friends before replication began, at entries 1 and 2.
@@ -531,4 +532,26 @@ async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
     assert!(west.receive(page.parts).await);
     assert_eq!(digests(east).await, digests(west).await);
     assert!(!state_of(&west.database, pair).await.relations.are_friends());
+}
+
+async fn register_repair_enables_encryption(engine: Engine) {
+    let two = Two::new(engine, &[], &[]).await;
+    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    east.send(pair.message(b"plain")).await;
+    two.exchange().await;
+    east.send(submission(pair, &pair.one, &pair.other, Operation::Encrypt, b""))
+        .await;
+    let digests = async |site: &Site| {
+        let all = (Slot(0), Slot(SLOT_COUNT));
+        let page = site.database.digests(EPOCH, Kind::Registers, all, 100);
+        page.await.unwrap().digests
+    };
+    let (mut own, theirs) = (digests(east).await, digests(west).await);
+    assert_eq!(unmatched(&own, &theirs), []);
+    own[0].hash_encryption();
+    assert_eq!(unmatched(&own, &theirs), own);
+    let page = east.database.registers(EPOCH, &pair.id, None).await.unwrap();
+    assert!(west.receive(page.parts).await);
+    assert_ne!(state_of(&west.database, pair).await.key_epoch, 0);
+    assert_eq!(digests(east).await, digests(west).await);
 }

@@ -38,11 +38,14 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
         client.hash_range(request).await
     })
     .await?;
-    let hashes = reply
-        .hashes
-        .try_into()
-        .ok()
-        .filter(|_| reply.until_slot > range.from.0);
+    let compares_encryption = range.kind == Kind::Registers && !reply.hashes_with_encryption.is_empty();
+    let hashes = if compares_encryption {
+        page.digests.iter_mut().for_each(Digest::hash_encryption);
+        reply.hashes_with_encryption
+    } else {
+        reply.hashes
+    };
+    let hashes = hashes.try_into().ok().filter(|_| reply.until_slot > range.from.0);
     let hashes = BucketHashes(hashes.ok_or_else(|| unsupported(peer, "invalid hashes"))?);
     page.truncate(Slot(reply.until_slot));
     let mut found = Found {
@@ -60,7 +63,10 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
         found.n_differences = copy_lists(runtime, peer, range.from, page.until).await?;
         return Ok(found);
     }
-    let theirs = reconcile(runtime, peer, range, buckets, &mut page).await?;
+    let mut theirs = reconcile(runtime, peer, range, buckets, &mut page).await?;
+    if compares_encryption {
+        theirs.iter_mut().for_each(Digest::hash_encryption);
+    }
     found.until = page.until;
     if range.kind == Kind::Registers {
         let (n_differences, n_parts) = Box::pin(registers::repair(runtime, peer, &page, &theirs)).await;

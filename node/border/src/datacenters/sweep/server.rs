@@ -5,7 +5,7 @@ use super::convert;
 use crate::MESSAGE_BYTES_MAX;
 use crate::datacenters::join::transfer;
 use std::sync::Arc;
-use tim_core::border::sweep::{BucketHashes, Buckets, Kind, Range};
+use tim_core::border::sweep::{BucketHashes, Buckets, Digest, Kind, Range};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::Phase;
 use tim_proto::border::v1::repair_server::{Repair, RepairServer};
@@ -50,11 +50,19 @@ impl Repair for Handler {
         request: Request<HashRangeRequest>,
     ) -> Result<Response<HashRangeReply>, Status> {
         let phase = self.runtime.data_centers.as_ref().map(|all| all.phase());
-        let (_, page) = self.read(request.into_inner().range).await?;
+        let (range, mut page) = self.read(request.into_inner().range).await?;
+        let hashes = BucketHashes::of(&page.digests).0.to_vec();
+        let hashes_with_encryption = if range.kind == Kind::Registers {
+            page.digests.iter_mut().for_each(Digest::hash_encryption);
+            BucketHashes::of(&page.digests).0.to_vec()
+        } else {
+            Vec::new()
+        };
         Ok(Response::new(HashRangeReply {
             active: phase == Some(Phase::Active),
             until_slot: page.until.0,
-            hashes: BucketHashes::of(&page.digests).0.to_vec(),
+            hashes,
+            hashes_with_encryption,
         }))
     }
 

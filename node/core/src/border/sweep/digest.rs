@@ -18,7 +18,7 @@ pub struct Digest {
     pub key: [u8; 16],
     /// Equal hashes mean equal state.
     pub hash: u64,
-    /// An account's stamps, or the `mid`s of a conversation's heads.
+    /// An account's stamps, the `mid`s of a conversation's heads, or the [mark](Self::mark_encrypted) of encryption.
     pub versions: Vec<u64>,
 }
 
@@ -101,6 +101,17 @@ impl Digest {
             let encoded = postcard::to_stdvec(write).unwrap_or_default();
             self.hash = self.hash.wrapping_add(xxh3_64_with_seed(&encoded, 0));
         }
+    }
+
+    /// Marks the digest of registers as that of an encrypted conversation. The hash stays as version 0.3.0 computes it.
+    pub fn mark_encrypted(&mut self) {
+        self.versions = vec![1];
+    }
+
+    /// Adds the [mark](Self::mark_encrypted) to the hash of registers. Call it once on the digests of both sides, if the
+    /// peer sets the mark.
+    pub fn hash_encryption(&mut self) {
+        self.hash = self.hash.wrapping_add(u64::from(!self.versions.is_empty()));
     }
 
     /// Returns whether this account's stamps have all reached those of `other`.

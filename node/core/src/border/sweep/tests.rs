@@ -122,3 +122,16 @@ fn unreachable_peer_is_skipped_only_after_an_active_one() {
     assert!(!is_synced(&[CleanWithInactive, Unreachable]));
     assert!(!is_synced(&[CleanWithActive, Comparing]));
 }
+
+#[test]
+fn encryption_differs_only_once_it_is_hashed() {
+    let mut plain = [Digest::of_registers(Slot(1), [1; 16], &[])];
+    let mut encrypted = plain.clone();
+    encrypted[0].mark_encrypted();
+    assert_eq!(BucketHashes::of(&encrypted), BucketHashes::of(&plain));
+    assert_eq!(unmatched(&encrypted, &plain), []);
+    plain[0].hash_encryption();
+    encrypted[0].hash_encryption();
+    assert_ne!(BucketHashes::of(&encrypted), BucketHashes::of(&plain));
+    assert_eq!(unmatched(&encrypted, &plain), encrypted);
+}

@@ -84,6 +84,17 @@ impl Baseline {
 }
 
 impl Submission {
+    /// Returns the part that enables encryption. It follows the conversation's own registers, both in a baseline and in a
+    /// repair by the sweep. `key` must be random.
+    #[must_use]
+    pub fn encryption_baseline(conversation: ConversationId, is_room: bool, key: MessageKey) -> Self {
+        let operation = match is_room {
+            true => Operation::Room(RoomOperation::Encrypt),
+            false => Operation::Encrypt,
+        };
+        Self::key_baseline(conversation, operation, Bytes::new(), key)
+    }
+
     /// Returns a part of an encrypted conversation's baseline: the [`Operation::on_keys`] with its body, which follows the first
     /// part. `key` must be random.
     #[must_use]

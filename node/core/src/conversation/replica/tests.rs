@@ -538,3 +538,19 @@ fn floor_may_hide_the_ancestors_of_a_lost_event() {
     assert!(!floor.covers(ancestor) && floor.may_hide(ancestor));
     assert!(floor.may_hide(expired) && !floor.may_hide(descendant));
 }
+
+#[test]
+fn encryption_baseline_changes_only_a_plain_conversation() {
+    for (mut site, is_room) in [(Site::of_friends(1), false), (room(), true)] {
+        let part =
+            |key| Submission::encryption_baseline(ConversationId([7; 16]), is_room, MessageKey([key; 16]));
+        site.commit(vec![part(8)]);
+        let epoch = site.state.key_epoch;
+        assert_ne!(epoch, 0);
+        assert_eq!(
+            site.commit(vec![part(9)]),
+            [Verdict::Refuse(Refusal::AlreadyReplicated)]
+        );
+        assert_eq!(site.state.key_epoch, epoch);
+    }
+}

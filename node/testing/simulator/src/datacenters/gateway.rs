@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rand::Rng;
 use tim_core::border::shipping::{Answer, Blockage, Effect, Event, RequestId, Shipment, Shipper};
-use tim_core::conversation::{EventRef, Operation, Refusal, RoomOperation, Submission, Verdict};
+use tim_core::conversation::{EventRef, Refusal, Submission, Verdict};
 use tim_core::id::{ConversationId, MessageKey};
 use tim_core::time::Moment;
 
@@ -135,15 +135,8 @@ impl World {
                 });
                 let mut events: Vec<_> = events.collect();
                 if !events.is_empty() && log.is_some_and(|log| log.state.key_epoch != 0) {
-                    let operation = match is_room {
-                        true => Operation::Room(RoomOperation::Encrypt),
-                        false => Operation::Encrypt,
-                    };
                     let key = MessageKey(self.random.random());
-                    events.insert(
-                        1,
-                        Submission::key_baseline(conversation, operation, Bytes::new(), key),
-                    );
+                    events.insert(1, Submission::encryption_baseline(conversation, is_room, key));
                 }
                 let shipment = Shipment {
                     conversation,

@@ -7,6 +7,7 @@ use tim_core::border::shipping::Shipment;
 use tim_core::border::sweep::{
     self, BucketHashes, Digest, Kind, PeerProgress, Range, Sweep, is_synced, unmatched,
 };
+use tim_core::conversation::Submission;
 use tim_core::id::{ConversationId, MessageKey, Mid};
 use tim_core::placement;
 
@@ -167,11 +168,12 @@ impl World {
                 .logs
                 .get(id)
                 .filter(|log| log.replica().is_some())?;
-            Some(Digest::of_registers(
-                placement::slot(&id.0),
-                id.0,
-                &log.registers(),
-            ))
+            let mut digest = Digest::of_registers(placement::slot(&id.0), id.0, &log.registers());
+            if log.state.key_epoch != 0 {
+                digest.mark_encrypted();
+            }
+            digest.hash_encryption();
+            Some(digest.hash)
         };
         let differs = |id: &ConversationId| {
             digest(site, id)
@@ -191,13 +193,18 @@ impl World {
         for id in self.differing_registers(site, peer) {
             let [own, theirs] = [site, peer].map(|site| &self.sites[site].database.logs[&id]);
             if own.heads().iter().all(|head| theirs.has(*head)) {
-                let parts = own.registers().into_iter();
-                let parts = parts.map(|part| {
-                    part.into_submission(id, own.state.room.is_some(), MessageKey(self.random.random()))
-                });
+                let (parts, is_room) = (own.registers().into_iter(), own.state.room.is_some());
+                let parts =
+                    parts.map(|part| part.into_submission(id, is_room, MessageKey(self.random.random())));
+                let mut events: Vec<_> = parts.collect();
+                if own.state.key_epoch != 0 {
+                    // Drawing another random key would change the schedule of the regression seeds.
+                    let key = MessageKey(events[0].key.0.map(|byte| !byte));
+                    events.push(Submission::encryption_baseline(id, is_room, key));
+                }
                 let shipment = Shipment {
                     conversation: id,
-                    events: parts.collect(),
+                    events,
                     heads: Vec::new(),
                 };
                 self.deliver(peer, shipment);

@@ -47,6 +47,13 @@ fn cursor_at_an_event_that_never_arrives_is_acknowledged() {
     assert_eq!(simulate(5_958, None).violations, []);
 }
 
+#[test]
+fn sweep_repairs_encryption_whose_event_was_lost_or_overtaken() {
+    for seed in [5_228, 8_238] {
+        assert_eq!(simulate(seed, None).violations, [], "seed {seed}");
+    }
+}
+
 /// 10,000 seeds, in parts that stay within the time limit of one test.
 macro_rules! thousands {
     ($($name:ident: $from:literal,)*) => {$(
