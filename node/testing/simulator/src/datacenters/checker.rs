@@ -69,6 +69,13 @@ impl Fact {
         )
     }
 
+    fn is_edit(&self) -> bool {
+        matches!(
+            self.operation,
+            Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_))
+        )
+    }
+
     fn erases(&self) -> Option<Tag> {
         self.operation.erases().and(self.target)
     }

@@ -54,6 +54,11 @@ fn sweep_repairs_encryption_whose_event_was_lost_or_overtaken() {
     }
 }
 
+#[test]
+fn edit_whose_content_never_left_a_lost_data_center_is_not_expected() {
+    assert_eq!(simulate(9_425, None).violations, []);
+}
+
 /// 10,000 seeds, in parts that stay within the time limit of one test.
 macro_rules! thousands {
     ($($name:ident: $from:literal,)*) => {$(

@@ -108,6 +108,20 @@ fn edit_sent_to_two_data_centers_counts_under_its_later_mid() {
 }
 
 #[test]
+fn replaced_edit_travels_erased_and_has_no_effect_without_its_successor() {
+    let (mut east, mut west, mid) = pair();
+    east.submit(edit(2, mid));
+    west.receive(&east, 9);
+    east.submit(edit(3, mid));
+    east.submit(edit(4, mid));
+    west.commit(east.events()[..3].to_vec());
+    assert_eq!(west.kinds()[1..], [EntryKind::Edit, EntryKind::Tombstone]);
+    assert_eq!(west.annotated(), Some((Some(Bytes::from(vec![2])), Vec::new())));
+    west.receive(&east, 9);
+    assert_eq!(west.annotated(), east.annotated());
+}
+
+#[test]
 fn replicated_edit_is_merged_beyond_the_limit() {
     let (mut east, mut west, mid) = pair();
     east.commit((2..).take(MAX_EDITS).map(|number| edit(number, mid)).collect());

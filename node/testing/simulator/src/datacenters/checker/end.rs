@@ -5,6 +5,8 @@
 //! - History may differ in expired messages, and in a message whose revocation was lost with a database.
 //! - History may differ in a message that was sent to two data centres and revoked, if its sender is deleted before the
 //!   two copies meet.
+//! - An edit or a reaction is not expected if its content was lost with a database: every survivor received it erased,
+//!   and none has the one that replaced it.
 //! - A conversation may differ if the deletion of one of its accounts was lost with a database.
 //! - Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed while encryption
 //!   was being enabled.
@@ -264,16 +266,31 @@ impl Ending<'_> {
     fn expected_annotations(&self, message: Tag) -> (Option<Tag>, BTreeMap<&AccountId, Mid>) {
         let is_kept = |fact: &Fact| self.checker.deleted.get(&fact.sender) != Some(&SentMessages::Erased);
         let mut facts: Vec<_> = self.survivors().map(|(_, fact)| fact).collect();
-        facts.retain(|fact| fact.target == Some(message) && is_kept(fact));
+        facts.retain(|fact| fact.target == Some(message) && is_kept(fact) && !self.is_content_lost(fact));
         facts.sort_by_key(|fact| fact.event);
         let (mut edit, mut reactions) = (None, BTreeMap::new());
         for fact in facts {
-            match fact.operation {
-                Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => edit = Some(fact.tag),
-                _ => _ = reactions.insert(&fact.sender, fact.event.mid),
+            match fact.is_edit() {
+                true => edit = Some(fact.tag),
+                false => _ = reactions.insert(&fact.sender, fact.event.mid),
             }
         }
         (edit, reactions)
+    }
+
+    /// Returns whether an edit or a reaction reached every survivor erased, and the one that replaced it reached none.
+    fn is_content_lost(&self, fact: &Fact) -> bool {
+        let arrived_erased = |log: &Log| {
+            let mut records = log.records.values();
+            records.any(|record| record.event() == fact.event && record.header.kind == EntryKind::Tombstone)
+        };
+        let replaces = |other: &Fact| {
+            (other.target, &other.sender, other.is_edit()) == (fact.target, &fact.sender, fact.is_edit())
+                && other.event > fact.event
+        };
+        let mut others = self.story.facts.iter().enumerate();
+        self.logs.iter().all(|(_, log)| arrived_erased(log))
+            && others.any(|(index, other)| !self.survived.contains(&index) && replaces(other))
     }
 
     /// A block or a ban holds unless something that may lift it came later or concurrently.
