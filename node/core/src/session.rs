@@ -65,7 +65,8 @@ pub enum Event {
         position: Position,
         /// The entries after the requested `seq` (or else after the cursor), in order and without gaps.
         entries: Vec<Arc<Entry>>,
-        /// A range with no entry that is visible to the account. `entries` begin after its end.
+        /// A range with no entry that is visible to the account. `entries` begin after its end. For a former
+        /// member of a room, it can end after `position.head`.
         skip: Option<(Seq, Seq)>,
     },
     /// [`Effect::FetchEntries`] failed.

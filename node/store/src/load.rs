@@ -50,6 +50,8 @@ pub struct PositionQuery {
 pub struct Position {
     /// The newest entry, or 0 if there is none. In a room, the newest that the account can see.
     pub head: Seq,
+    /// In a room, the newest entry, whether or not the account can see it.
+    pub room_head: Seq,
     /// The cursors of the account's device classes; see [`Position::cursor`].
     pub cursors: Vec<MemberCursor>,
     /// The relations between the two accounts of a direct conversation.
@@ -254,6 +256,7 @@ impl Transaction {
             if let Some(relations) = read::relations(&row, 4).map_err(error)? {
                 (position.relations, position.hidden_until) = (relations, windows.floor());
             } else {
+                position.room_head = position.head;
                 position.head = windows.last_shown(position.head);
                 position.windows = Some(windows);
             }

@@ -124,7 +124,8 @@ impl Session {
                 entries,
                 skip,
             } => {
-                self.begin_at(&position, skip);
+                self.begin_at(&position);
+                let entries = self.apply_skip(position.conversation, skip, entries);
                 self.fetched(now, position.conversation, entries, effects);
                 self.fetch_deferred(now, effects);
             }

@@ -274,7 +274,7 @@ impl Reader<'_> {
 
     fn shown_behind(&self, from: Seq, quiet: &QuietRuns) -> Shown {
         match &self.position.windows {
-            Some(windows) => Shown::in_room(from, windows, quiet, self.position.head),
+            Some(windows) => Shown::in_room(from, windows, quiet, self.position.room_head),
             None => Shown::all_behind(from.max(self.position.hidden_until)),
         }
     }

@@ -23,7 +23,8 @@ impl Shown {
     }
 
     /// Returns the next range within the account's windows, skipping quiet runs. `head` is the newest entry when
-    /// `windows` were read. The range stops there, because the next entry may have removed the account.
+    /// `windows` were read. The range stops there, because the next entry may have removed the account. After the last
+    /// window, the range is empty and lies at `head`: a session may be waiting for an entry outside the windows.
     #[must_use]
     pub fn in_room(from: Seq, windows: &Windows, quiet: &QuietRuns, head: Seq) -> Self {
         let mut from = from;
@@ -40,10 +41,8 @@ impl Shown {
                 }
             }
         }
-        Self {
-            after: from,
-            until: from,
-        }
+        let after = from.max(head);
+        Self { after, until: after }
     }
 }
 
@@ -71,6 +70,15 @@ mod tests {
             [shown(0), shown(3), shown(5), shown(12)],
             [(2, 5), (3, 5), (9, 20), (12, 20)]
         );
+    }
+
+    #[test]
+    fn former_members_range_is_empty_and_reaches_the_head() {
+        let mut windows = Windows::default();
+        windows.open(Seq(2));
+        windows.close(Seq(5));
+        let shown = Shown::in_room(Seq(5), &windows, &QuietRuns::default(), Seq(20));
+        assert_eq!((shown.after, shown.until), (Seq(20), Seq(20)));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use crate::conversation::Entry;
+use crate::conversation::{Entry, EntryKind};
 use crate::id::{ConversationId, Seq};
 use crate::session::Effect;
 use crate::session::machine::Session;
@@ -81,6 +81,15 @@ impl PendingEchoes {
     pub(super) fn waits_for(&self, conversation: ConversationId, seq: Seq) -> bool {
         let mut waiting = self.waiting.iter();
         waiting.any(|(of, entry)| *of == conversation && entry.seq == seq)
+    }
+
+    /// Returns the earliest revocation in a room whose echo the client is waiting for.
+    pub(super) fn first_revocation(&self, conversation: ConversationId) -> Option<&Arc<Entry>> {
+        self.waiting
+            .iter()
+            .filter(|(of, entry)| *of == conversation && entry.kind == EntryKind::RoomRevoke)
+            .map(|(_, entry)| entry)
+            .min_by_key(|entry| entry.seq)
     }
 
     /// Records that an entry was written or added to a batch, which serves as its echo.

@@ -43,16 +43,42 @@ impl Session {
         self.pump(now, conversation, effects);
     }
 
-    /// Applies a conversation's stored state, and skips the range that is not visible to this account.
-    pub(super) fn begin_at(&mut self, position: &Position, skip: Option<(Seq, Seq)>) {
+    /// Applies a conversation's stored state.
+    pub(super) fn begin_at(&mut self, position: &Position) {
         let is_new = !self.search.was_answered();
         if let Some(channel) = self.channels.get_mut(&position.conversation) {
             channel.fetching_until = None;
             channel.take(position, is_new);
-            if let Some((from, to)) = skip {
-                channel.skip(from, to);
-            }
         }
+    }
+
+    /// Skips the range that a fetch found invisible to this account, and returns the entries to send next.
+    ///
+    /// A former member's revocation lies outside its windows, so no fetch returns it. The skip stops before one whose
+    /// echo is pending, and that entry replaces the fetched ones, which are read again.
+    pub(super) fn apply_skip(
+        &mut self,
+        conversation: ConversationId,
+        skip: Option<(Seq, Seq)>,
+        entries: Vec<Arc<Entry>>,
+    ) -> Vec<Arc<Entry>> {
+        let (Some((from, to)), Some(channel)) = (skip, self.channels.get_mut(&conversation)) else {
+            return entries;
+        };
+        if let Some(revocation) = self.owed.first_revocation(conversation)
+            && from < revocation.seq
+            && revocation.seq <= to
+        {
+            channel.skip(from, Seq(revocation.seq.0 - 1));
+            return vec![Arc::clone(revocation)];
+        }
+        // The range may reach the room's head, and so cover a revocation whose commit result is still in flight.
+        let to = match entries.is_empty() {
+            true => to.min(channel.wanted),
+            false => to,
+        };
+        channel.skip(from, to);
+        entries
     }
 
     /// Handles the entries of a fetch.

@@ -188,3 +188,60 @@ fn entry_that_overtakes_the_homes_response_is_echoed_once() {
     };
     assert_eq!(rig.event(stored), []);
 }
+
+fn in_room(kind: EntryKind, sender: &str, seq: u64) -> Arc<Entry> {
+    Arc::new(Entry {
+        kind,
+        ..(*from(sender, seq)).clone()
+    })
+}
+
+/// Returns the session of a former member whose window ends at entry 5, and whose revocations are stored at `seqs`.
+fn revoked_after_leaving(seqs: &[u64]) -> Rig {
+    let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 5, 5)]);
+    for seq in seqs {
+        let effects = rig.event(Event::Accepted {
+            conversation: CHAT,
+            entry: in_room(EntryKind::RoomRevoke, "me", *seq),
+            cursor: None,
+            repeated: false,
+        });
+        assert_eq!(written(&effects), []);
+    }
+    rig
+}
+
+fn skipped(from: u64, to: u64, head: u64, entries: Vec<Arc<Entry>>) -> Event {
+    Event::Fetched {
+        position: position(CHAT, 5, head),
+        entries,
+        skip: Some((Seq(from), Seq(to))),
+    }
+}
+
+#[test]
+fn former_members_revocations_are_echoed_and_end_the_reads() {
+    let mut rig = revoked_after_leaving(&[8, 11]);
+    let effects = rig.event(skipped(5, 20, 5, vec![]));
+    assert_eq!(written(&effects), [(8, Some(1))]);
+    assert!(effects.contains(&fetch(8, FIRST - 1)), "{effects:?}");
+    assert_eq!(written(&rig.event(skipped(8, 20, 5, vec![]))), [(11, Some(2))]);
+    rig.confirm(1);
+    rig.confirm(2);
+    assert!(rig.session.caught_up().eq([(CHAT, Seq(11))]));
+}
+
+#[test]
+fn former_members_revocation_precedes_the_entries_after_a_rejoin() {
+    let mut rig = revoked_after_leaving(&[8]);
+    let later = || vec![in_room(EntryKind::RoomMessage, "peer", 21)];
+    assert_eq!(written(&rig.event(skipped(5, 20, 21, later()))), [(8, Some(1))]);
+    assert_eq!(written(&rig.event(skipped(8, 20, 21, later()))), [(21, Some(2))]);
+}
+
+#[test]
+fn former_members_position_does_not_follow_the_rooms_head() {
+    let mut rig = revoked_after_leaving(&[]);
+    rig.event(skipped(5, 1_000, 5, vec![]));
+    assert_eq!(rig.session.position(&CHAT), Some(Seq(5)));
+}

@@ -210,3 +210,25 @@ async fn prefetched_pages_give_the_same_entries_as_single_reads() {
     }
     assert!(prefetched_entries > 30, "{prefetched_entries}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn former_members_read_skips_to_the_rooms_head() {
+    let (founder, former) = (account("founder"), account("former"));
+    let mut room = Room::of(&founder).await;
+    for operation in [RoomOperation::Join, RoomOperation::Leave] {
+        room.submit(vec![former.clone()], operation, &Bytes::new()).await;
+    }
+    let body = Bytes::from_static(b"hello");
+    room.submit(vec![founder], RoomOperation::Message, &body).await;
+    let position = room.position(&former).await;
+    let reader = Reader {
+        conversation: &room.conversation,
+        epoch: EPOCH,
+        account: &former,
+        position: &position,
+    };
+    let next = reader.read(&room.database, position.head, BATCH, Vec::new());
+    let next = next.await.unwrap();
+    assert_eq!((position.head, next.nothing_until), (Seq(2), Seq(4)));
+    assert!(next.entries.is_empty());
+}
