@@ -157,7 +157,7 @@ causes! {
     CHECK_FAILED = "TIM-L116" {
         name: "check_failed",
         reason: "CheckFailed",
-        what: "tim bench found lost, duplicated, reordered or unanswered messages.",
+        what: "tim bench found lost, duplicated, reordered or unanswered messages, or a wrong conversation list.",
         why: "The report gives a count for each kind of failure.",
         meaning: "The server violated a delivery guarantee or became unreachable before the check finished.",
         remedy: "rerun the benchmark; if it fails again, include the JSON output in a bug report",
