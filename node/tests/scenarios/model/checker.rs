@@ -253,7 +253,8 @@ impl<'a> Checker<'a> {
         };
         let pause = match action.destination() {
             Some((chat, _)) if is_muted(chat) => PUSH_DELAY,
-            _ if allowed.is_empty() => Duration::ZERO,
+            // An event for an offline device is queued too, and would reach it if it connected in the next step.
+            _ if expected.0.is_empty() => Duration::ZERO,
             _ => BATCH_PAUSE,
         };
         self.drain(pause).await;
