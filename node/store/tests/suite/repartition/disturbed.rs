@@ -89,7 +89,7 @@ async fn lock_fences(database: &Fresh, engine: Engine) -> Raw {
     let mut raw = Raw::open(database).await;
     raw.run(match engine {
         Engine::Sqlite => "BEGIN IMMEDIATE",
-        Engine::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(1414090054, 0)",
+        Engine::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(1414090054, from_slot::int) FROM tim_fence",
         Engine::MariaDb => "BEGIN",
     })
     .await;
