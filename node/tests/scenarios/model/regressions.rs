@@ -22,7 +22,7 @@ use crate::model::generator::STEPS;
 use crate::model::{Mode, Runner};
 
 /// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
-const HISTORIES: [&[Action]; 10] = [
+const HISTORIES: [&[Action]; 11] = [
     // An offline member gets no reaction to an erased message.
     &[
         Disconnect(2, Modern),
@@ -48,6 +48,11 @@ const HISTORIES: [&[Action]; 10] = [
         Api(Admin, DeleteRoom(0)),
     ],
     &[As(0, Modern, In(0, Remove(1))), As(1, Classic, Revoke(3))],
+    &[
+        As(3, Classic, In(0, Join(Short))),
+        Api(Admin, DeleteRoom(0)),
+        As(3, Classic, In(0, Leave)),
+    ],
     // With data centres, the second step of each pair is on the other side.
     &[
         Api(Admin, Silence(0, 1, true)),

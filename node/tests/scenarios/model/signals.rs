@@ -267,6 +267,11 @@ impl Expected {
                     chat == Chat::Room(room)
                 }
                 // The founder of a room that has ended counts as its leader.
+                Action::As(_, _, Request::In(room, RoomRequest::Leave))
+                    if before.rooms[room].founder == user =>
+                {
+                    chat == Chat::Room(room)
+                }
                 Action::Api(_, Call::DeleteAccount(_)) if matches!(chat, Chat::Room(room) if before.rooms[room].founder == user) => {
                     true
                 }
