@@ -40,8 +40,10 @@ pub enum BenchLoad {
 /// Client behaviours of the app workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum BenchClients {
-    /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page do
+    /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page of 0.3.0 do
     App,
+    /// Like app, but do not sync after messages and read events, as the TypeScript SDK of 0.4.0
+    Predicting,
     /// Only send messages and confirm deliveries
     Bare,
 }

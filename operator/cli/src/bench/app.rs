@@ -23,6 +23,7 @@ use super::arriving;
 use super::report::{AppFigures, Checks, Figures};
 use super::sending::sleep_until;
 use super::server_load::{ServerFigures, ServerLoad};
+use crate::arguments::BenchClients;
 use crate::failure::{Failure, Outcome};
 use behaviour::Behaviour;
 use checker::Record;
@@ -44,8 +45,12 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let (accounts, directory) = setup::prepare(bench, options.topology).await?;
     let shared = Arc::new(Shared::new(bench, Schedule::random(&options), directory));
     let (mut stops, mut tasks) = (Vec::new(), Vec::new());
+    let changes_per_second = match options.clients {
+        BenchClients::App => options.changes_per_second(),
+        BenchClients::Predicting | BenchClients::Bare => 0.0,
+    };
     for (account, numbers) in accounts.into_iter().zip(shared.schedule.by_sender()) {
-        let first_sync = behaviour::first_sync(account.number, options.changes_per_second());
+        let first_sync = behaviour::first_sync(account.number, changes_per_second);
         let behaviour = Behaviour::new(options.clients, first_sync);
         let (stop, stopped) = oneshot::channel::<()>();
         stops.push(stop);

@@ -1,7 +1,7 @@
 //! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the run.
 //!
 //! The rules are those of version 0.3.0: `sendTyping` in the SDK's `messenger.ts`, its `synchronizer.ts`, and
-//! `updateRead` in the chat page's `thread_view.js`.
+//! `updateRead` in the chat page's `thread_view.js`. Predicting clients follow the `synchronizer.ts` of 0.4.0.
 
 use super::topology::Conversation;
 use crate::arguments::BenchClients;
@@ -81,7 +81,7 @@ impl Behaviour {
             threads: HashMap::new(),
             last_typing: None,
             reads_due: Vec::new(),
-            sync_due: (clients == BenchClients::App).then_some(first_sync),
+            sync_due: (clients != BenchClients::Bare).then_some(first_sync),
             is_syncing: false,
             backoff: Duration::ZERO,
             backoff_until: Duration::ZERO,
@@ -149,14 +149,20 @@ impl Behaviour {
         match input {
             Input::Reconnected => Duration::ZERO,
             Input::Changed => SYNC_UNKNOWN,
+            Input::SyncSucceeded => SYNC_PERIODIC,
+            Input::SyncFailed => self.backoff,
+            _ if !self.syncs_after_activity() => SYNC_PERIODIC,
             // The SDK leaves the unread count after a partial read to the server.
             Input::OwnRead { conversation, mid } if has_unread(conversation, mid) => SYNC_UNKNOWN,
             Input::Sent { .. } | Input::Received { .. } | Input::OwnRead { .. } | Input::PeerRead => {
                 SYNC_PREDICTED
             }
-            Input::SyncSucceeded => SYNC_PERIODIC,
-            Input::SyncFailed => self.backoff,
         }
+    }
+
+    /// Returns whether messages and read events cause a sync.
+    pub(super) fn syncs_after_activity(&self) -> bool {
+        self.clients == BenchClients::App
     }
 
     /// Returns when [`Self::poll`] next has a request.
@@ -281,6 +287,41 @@ mod tests {
             let mut app = app();
             inputs.iter().for_each(|input| app.handle(*input, at(0)));
             assert_eq!(app.deadline(), Some(at(delay)), "{inputs:?}");
+        }
+    }
+
+    #[test]
+    fn predicting_client_types_and_reads_without_syncing() {
+        let mut client = Behaviour::new(BenchClients::Predicting, SYNC_PERIODIC);
+        let sent = Input::Sent {
+            conversation: DIRECT,
+            mid: 1,
+        };
+        let partial_read = Input::OwnRead {
+            conversation: ROOM,
+            mid: 1,
+        };
+        for input in [sent, received(2, true), partial_read, Input::PeerRead] {
+            client.handle(input, at(0));
+        }
+        assert_eq!(client.keystroke(ROOM, at(0)), Some(Request::Typing(ROOM)));
+        assert_eq!(client.poll(at(0)), Some(Request::Read(ROOM, 2)));
+        assert_eq!(client.deadline(), Some(SYNC_PERIODIC));
+    }
+
+    #[test]
+    fn predicting_client_syncs_when_notified_and_periodically() {
+        for (input, delay) in [
+            (Input::Reconnected, 0),
+            (Input::Changed, 300),
+            (Input::SyncFailed, 5_000),
+            (Input::SyncSucceeded, 60_000),
+        ] {
+            let mut client = Behaviour::new(BenchClients::Predicting, at(0));
+            assert_eq!(client.poll(at(0)), Some(Request::Sync));
+            client.handle(Input::SyncSucceeded, at(0));
+            client.handle(input, at(0));
+            assert_eq!(client.deadline(), Some(at(delay)), "{input:?}");
         }
     }
 
