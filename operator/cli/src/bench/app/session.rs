@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tim_client::messenger::{Chat, ConversationList, Update};
 use tim_client::wire::TimMessage;
+use tim_client::wire::extension::event::CHANGED;
 use tim_client::wire::structs::operation;
 use tim_client::{Client, Event, Events, RequestError, SendError, Sent};
 use tokio::sync::oneshot;
@@ -311,6 +312,8 @@ impl Session {
     async fn receive(&mut self, event: &Event) {
         let now = self.now();
         match event {
+            Event::Frame(frame)
+                if !self.behaviour.syncs_after_activity() && !may_be_changed(&frame.payload) => {}
             Event::Frame(_) => {
                 for update in self.client.updates(event) {
                     if let Some(input) = self.input_of(update) {
@@ -380,4 +383,11 @@ impl Session {
             now,
         );
     }
+}
+
+/// Returns false for most events other than `changed`, without decoding them. Both encodings contain the kind as text.
+fn may_be_changed(payload: &[u8]) -> bool {
+    payload
+        .windows(CHANGED.len())
+        .any(|bytes| bytes == CHANGED.as_bytes())
 }
