@@ -96,6 +96,9 @@ pub struct BenchArguments {
     /// Client behaviour in the app workload (default: app)
     #[arg(long, value_enum, value_name = "KIND")]
     pub clients: Option<BenchClients>,
+    /// Skip the app workload's first message to each conversation, if an earlier run has filled the nodes' caches
+    #[arg(long)]
+    pub no_probes: bool,
     /// Unauthenticated connections to hold open during the run (alias: --strangers)
     #[arg(
         long = "unauthenticated",

@@ -44,8 +44,9 @@ impl AppOptions {
     /// Rejects arguments that the app workload cannot honour, and its own flags in another workload.
     pub(in crate::bench) fn validate(arguments: &BenchArguments) -> Outcome<()> {
         if arguments.load != BenchLoad::App {
-            if arguments.clients.is_some() || arguments.friends.is_some() {
-                let failure = Failure::usage("--clients and --friends apply only to the app workload");
+            if arguments.clients.is_some() || arguments.friends.is_some() || arguments.no_probes {
+                let failure =
+                    Failure::usage("--clients, --friends and --no-probes apply only to the app workload");
                 return Err(failure.remedy("run tim bench app, or remove the flag"));
             }
             return Ok(());
@@ -128,6 +129,7 @@ mod tests {
         for (words, cause, remedy) in [
             ("direct --clients bare", "only to the app", "tim bench app"),
             ("rooms --friends 3", "only to the app", "tim bench app"),
+            ("direct --no-probes", "only to the app", "tim bench app"),
             ("app --no-friends", "--no-friends does not", "remove it"),
             ("app --rooms 4", "--rooms does not", "remove it"),
             ("app --sessions 48", "groups of 32", "multiple"),

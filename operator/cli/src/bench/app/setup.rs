@@ -110,16 +110,22 @@ impl<'a> Setup<'a> {
             client.request_offline().await.ok();
         }
         self.sync_all(lists).await?;
+        let is_ready = self.bench.arguments.no_probes
+            && (0..lists.len()).all(|account| self.missing(account, lists).0 == 0);
         self.complete(lists).await?;
         let accounts = self.clients.iter().map(|client| client.node().to_owned());
         let rooms = lists.iter().step_by(self.topology.room_size).filter_map(room_of);
         let directory = Directory::new(accounts.collect(), rooms.map(str::to_owned).collect());
-        concurrently((0..lists.len()).map(|account| self.warm_caches(account, &directory))).await?;
+        if !is_ready {
+            concurrently((0..lists.len()).map(|account| self.warm_caches(account, &directory))).await?;
+        }
         let deadline = Instant::now() + QUIET_WAIT_MAX;
         while self.last_event.get().elapsed() < QUIET_TIME && Instant::now() < deadline {
             tokio::time::sleep(QUIET_TIME / 4).await;
         }
-        self.sync_all(lists).await?;
+        if !is_ready {
+            self.sync_all(lists).await?;
+        }
         Ok(directory)
     }
 
