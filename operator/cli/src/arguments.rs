@@ -9,7 +9,7 @@ mod repartition;
 mod verbs;
 
 pub use backup::{BackupAction, BackupArguments, RestoreArguments, S3Options, VerifyArguments};
-pub use bench::{BenchArguments, BenchClients, BenchLoad};
+pub use bench::{BenchArguments, BenchClients, BenchLoad, BenchSyncBurst};
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};
 pub use repartition::{

@@ -48,6 +48,15 @@ pub enum BenchClients {
     Bare,
 }
 
+/// Kinds of simultaneous list syncs in the app workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum BenchSyncBurst {
+    /// Without a token, as on a new device
+    First,
+    /// With the token of the previous sync
+    Token,
+}
+
 /// `tim bench`.
 #[derive(Debug, Clone, Args)]
 pub struct BenchArguments {
@@ -96,6 +105,9 @@ pub struct BenchArguments {
     /// Client behaviour in the app workload (default: app)
     #[arg(long, value_enum, value_name = "KIND")]
     pub clients: Option<BenchClients>,
+    /// Make all bare clients of the app workload sync their lists at once, a quarter into the measurement
+    #[arg(long, value_enum, value_name = "KIND")]
+    pub sync_burst: Option<BenchSyncBurst>,
     /// Skip the app workload's first message to each conversation, if an earlier run has filled the nodes' caches
     #[arg(long)]
     pub no_probes: bool,

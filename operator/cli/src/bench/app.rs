@@ -54,7 +54,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         let behaviour = Behaviour::new(options.clients, first_sync);
         let (stop, stopped) = oneshot::channel::<()>();
         stops.push(stop);
-        let session = Session::new(Arc::clone(&shared), account, behaviour, numbers);
+        let mut session = Session::new(Arc::clone(&shared), account, behaviour, numbers);
+        if let Some(burst) = bench.arguments.sync_burst {
+            session.join_burst(burst, WARM_UP + options.duration / 4);
+        }
         tasks.push(tokio::spawn(session.run(stopped)));
     }
     let (elapsed, usage) = measure(bench, server, &shared).await;

@@ -88,6 +88,11 @@ impl Behaviour {
         }
     }
 
+    /// Sets the time of the next sync, which is the only one of a bare client.
+    pub(super) fn sync_at(&mut self, due: Duration) {
+        self.sync_due = Some(due);
+    }
+
     /// Returns the request for a keystroke, if it causes one.
     pub(super) fn keystroke(&mut self, conversation: Conversation, now: Duration) -> Option<Request> {
         let is_recent =
@@ -231,6 +236,15 @@ mod tests {
         let mut bare = Behaviour::new(BenchClients::Bare, at(0));
         bare.handle(received(1, true), at(0));
         assert_eq!((bare.keystroke(ROOM, at(0)), bare.deadline()), (None, None));
+    }
+
+    #[test]
+    fn bare_client_syncs_once_in_a_burst() {
+        let mut bare = Behaviour::new(BenchClients::Bare, at(0));
+        bare.sync_at(at(10));
+        assert_eq!((bare.poll(at(9)), bare.poll(at(10))), (None, Some(Request::Sync)));
+        bare.handle(Input::SyncFailed, at(20));
+        assert_eq!(bare.deadline(), None);
     }
 
     #[test]

@@ -43,6 +43,10 @@ impl AppOptions {
 
     /// Rejects arguments that the app workload cannot honour, and its own flags in another workload.
     pub(in crate::bench) fn validate(arguments: &BenchArguments) -> Outcome<()> {
+        if arguments.sync_burst.is_some() && arguments.clients != Some(BenchClients::Bare) {
+            let failure = Failure::usage("--sync-burst needs clients that do not sync by themselves");
+            return Err(failure.remedy("run tim bench app --clients bare, or remove the flag"));
+        }
         if arguments.load != BenchLoad::App {
             if arguments.clients.is_some() || arguments.friends.is_some() || arguments.no_probes {
                 let failure =
@@ -130,6 +134,7 @@ mod tests {
             ("direct --clients bare", "only to the app", "tim bench app"),
             ("rooms --friends 3", "only to the app", "tim bench app"),
             ("direct --no-probes", "only to the app", "tim bench app"),
+            ("app --sync-burst first", "do not sync", "--clients bare"),
             ("app --no-friends", "--no-friends does not", "remove it"),
             ("app --rooms 4", "--rooms does not", "remove it"),
             ("app --sessions 48", "groups of 32", "multiple"),

@@ -7,6 +7,7 @@ use super::samples::Samples;
 use super::schedule::{Schedule, WARM_UP};
 use super::setup::{self, Account};
 use super::topology::Conversation;
+use crate::arguments::BenchSyncBurst;
 use crate::bench::measured::Live;
 use crate::bench::{Bench, payload};
 use crate::failure::Outcome;
@@ -122,6 +123,14 @@ impl Session {
             in_flight: FuturesUnordered::new(),
             highest: HashMap::new(),
         }
+    }
+
+    /// Schedules this client's sync of a burst.
+    pub(super) fn join_burst(&mut self, burst: BenchSyncBurst, due: Duration) {
+        if burst == BenchSyncBurst::First {
+            self.list = ConversationList::default();
+        }
+        self.behaviour.sync_at(due);
     }
 
     /// Runs until the sender of `stop` is dropped, and then waits for the requests in flight.

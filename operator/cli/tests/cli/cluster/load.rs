@@ -217,10 +217,15 @@ fn app_workload_passes_its_checks_and_reuses_its_accounts() {
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     place.await_healthy(3);
     // The bare clients leave unread messages for the second run.
-    for clients in ["bare", "app"] {
+    for (clients, expected) in [
+        ("bare", [false; 3]),
+        ("app", [true; 3]),
+        ("bare --sync-burst first --no-probes", [false, false, true]),
+    ] {
         let sizes = "--sessions 16 --friends 3 --members 4 --rate 30 --duration 2s";
-        let arguments: Vec<&str> = ["app", "--clients", clients]
+        let arguments: Vec<&str> = ["app", "--clients"]
             .into_iter()
+            .chain(clients.split(' '))
             .chain(sizes.split(' '))
             .collect();
         let figures = &measured(&place, &arguments)["figures"];
@@ -236,7 +241,7 @@ fn app_workload_passes_its_checks_and_reuses_its_accounts() {
         );
         let requests = figures["app"]["requests"].as_array().unwrap();
         let is_sent: Vec<bool> = requests.iter().map(|kind| kind["latency"].is_object()).collect();
-        assert_eq!(is_sent, [clients == "app"; 3], "{figures:#}");
+        assert_eq!(is_sent, expected, "{figures:#}");
     }
     assert_eq!(place.exit_code(&["down"]), 0);
 }
