@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.app import app
+from benchmarks.app import CLIENTS, app, choice
 from benchmarks.backup import backup
 from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
@@ -22,6 +22,7 @@ from benchmarks.encryption import encryption
 from benchmarks.federation import federation
 from benchmarks.growth import cost, growth, scale_out
 from benchmarks.idle import idle
+from benchmarks.interference import QUERIES
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
 from benchmarks.private_contacts import private_contacts
@@ -160,19 +161,17 @@ def parse() -> argparse.Namespace:
     part = parts.add_parser("app", parents=[sizes], help="add an app's typing, read receipts and list syncs")
     part.set_defaults(part=app)
     part.add_argument("--database", choices=DATABASES, default="sqlite")
-    part.add_argument("--sessions", type=positive, default=1_024, help="online accounts, a multiple of 32")
-    part.add_argument("--clients", nargs="+", choices=["bare", "app"], default=["bare", "app"])
-    mode = part.add_mutually_exclusive_group()
-    mode.add_argument("--rates", nargs="+", type=positive, default=[300], help="messages/s (default: 300)")
-    mode.add_argument(
-        "--highest-rate",
-        dest="p99_millis",
-        nargs="?",
-        type=positive,
-        const=100,
-        help="find the highest rate with a delivery p99 under this many ms (default: 100)",
-    )
-    part.add_argument("--start-rate", type=positive, help="of that search (default: 2,000 for bare, 200 for app)")
+    part.add_argument("--sessions", type=positive, default=1_024, help="online accounts per node, a multiple of 32")
+    part.add_argument("--units", nargs="+", type=positive, help="use clusters of CPU-limited units, as growth does")
+    part.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep the databases here, and reuse them")
+    part.add_argument("--rates", nargs="+", type=positive, help="fixed messages/s (default: 300)")
+    for flag, parser_of_choice, form, text in (
+        ("--clients", choice(CLIENTS), "CLIENTS", "to measure at the fixed rates (default: bare and app of each build)"),
+        ("--highest-rate", choice(CLIENTS, True), "CLIENTS=RATE", "search for it, starting at RATE per node"),
+        ("--beside", choice(QUERIES), "QUERIES", f"measure others' latency beside {', '.join(QUERIES)}"),
+    ):
+        part.add_argument(flag, nargs="+", type=parser_of_choice, default=[], metavar=f"[baseline:]{form}", help=text)
+    part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
     part.add_argument("--top-statements", type=positive, metavar="N", help="list the N most frequent SQL statements")
     part = parts.add_parser("scale-out", parents=[common], help="grow from two units to four under load")
     part.set_defaults(part=scale_out)
@@ -285,9 +284,11 @@ def main() -> None:
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with tempfile.TemporaryDirectory(prefix="tim-benchmark-") as name:
-        root = Path(name)
-        root.chmod(0o711)
-        if options.part not in (clusters, growth, cost, scale_out):
+        root = (getattr(options, "keep", None) or Path(name)).resolve()
+        root.mkdir(parents=True, exist_ok=True)
+        root.chmod(root.stat().st_mode | 0o711)
+        needs_keys = options.part not in (clusters, cost, scale_out) and not getattr(options, "units", None)
+        if needs_keys and not (root / ".tim/bench").exists():
             # `tim up` creates the keys and certificates.
             (root / "bench.yaml").write_text(MANIFEST)
             run(options.tim, "--dir", root, "up", root / "bench.yaml", "--detach", "--port", free_port())

@@ -8,20 +8,53 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
-from .app_load import Run, Server, prepared_server
+from .app_load import Run, Server, limited_cluster, single_node
+from .deployment import Shape, deployed, in_parallel, install
 from .growth import header, row
-from .rate_search import PRECISION, STEP_MAX, RateSearch
+from .interference import report_interference
+from .rate_search import PRECISION, STEP_FIRST, RateSearch
 from .support import Figures, rate, spread
 
-START_RATES = {"bare": 2_000, "app": 200}
+CLIENTS = ("bare", "app", "predicting")
 STATEMENT_CHARACTERS_MAX = 160
 
-# A build's name, the clients, and in a table of fixed rates the rate.
+# A server's name, the clients, and in a table of fixed rates the rate.
 Case = tuple[str, ...]
 # The value of a run, and its format.
 Column = tuple[Callable[[Run], float], str]
+
+
+@dataclass(frozen=True)
+class Choice:
+    """An argument of the form `[baseline:]NAME[=RATE]`."""
+
+    build: str
+    name: str
+    rate: int = 0
+
+
+def choice(names: tuple[str, ...], has_rate: bool = False) -> Callable[[str], Choice]:
+    def parse(text: str) -> Choice:
+        name, _, number = text.removeprefix("baseline:").partition("=")
+        if name not in names or not (number.isdecimal() and int(number) if has_rate else not number):
+            form = f"[baseline:]{{{','.join(names)}}}{'=RATE' * has_rate}"
+            raise argparse.ArgumentTypeError(f"{text} does not have the form {form}")
+        return Choice("Baseline" if text.startswith("baseline:") else "Current", name, int(number or 0))
+
+    return parse
+
+
+def chosen(choices: list[Choice], servers: dict[str, Server]) -> dict[Case, int]:
+    """Returns each case with its rate, which a choice gives per unit."""
+    return {
+        (name, each.name): each.rate * len(server.addresses)
+        for name, server in servers.items()
+        for each in choices
+        if name.startswith(each.build)
+    }
 
 
 def p99(latency: Figures | None) -> float:
@@ -47,13 +80,17 @@ COLUMNS: dict[str, Column] = {
 POSTGRES_COLUMNS: dict[str, Column] = {
     "Of that node": (lambda run: run.cpu_milliseconds("node"), ".2f"),
     "Of that database": (lambda run: run.cpu_milliseconds("database"), ".2f"),
+}
+STATEMENT_COLUMNS: dict[str, Column] = {
     "Statements per message": (lambda run: run.per_message(sum(each.calls for each in run.statements)), ".1f"),
     "Transactions per message": (transactions, ".2f"),
 }
 
 
 def columns(options: argparse.Namespace) -> dict[str, Column]:
-    return COLUMNS | (POSTGRES_COLUMNS if options.database == "postgres" else {})
+    if options.units:
+        return COLUMNS | POSTGRES_COLUMNS
+    return COLUMNS | (POSTGRES_COLUMNS | STATEMENT_COLUMNS if options.database == "postgres" else {})
 
 
 def medians(options: argparse.Namespace, runs: list[Run]) -> dict[str, str]:
@@ -66,7 +103,7 @@ def medians(options: argparse.Namespace, runs: list[Run]) -> dict[str, str]:
 
 
 def measure(options: argparse.Namespace, server: Server, case: Case, offered: int, number: int) -> Run:
-    run = server.measure(case[1], offered, options.duration)
+    run = server.measure(case[1], offered)
     row(*case[:2], offered, number, *medians(options, [run]).values())
     return run
 
@@ -94,10 +131,10 @@ def report_statements(case: Case, run: Run, count: int) -> None:
 
 def fixed_rates(options: argparse.Namespace, servers: dict[str, Server]) -> None:
     results: dict[Case, list[Run]] = defaultdict(list)
-    numbers = range(1, options.runs + 1)
-    for number, offered, clients, build in itertools.product(numbers, options.rates, options.clients, servers):
-        case = (build, clients, str(offered))
-        results[case].append(measure(options, servers[build], case, offered, number))
+    numbers, cases = range(1, options.runs + 1), chosen(options.clients, servers)
+    header("Build", "Clients", "Rate", "Run", *columns(options))
+    for number, offered, case in itertools.product(numbers, options.rates, cases):
+        results[(*case, str(offered))].append(measure(options, servers[case[0]], case, offered, number))
     header("Build", "Clients", "Rate (medians)", *columns(options))
     for each, runs in results.items():
         delivery = spread([p99(run.figures["delivery"]) for run in runs])
@@ -109,36 +146,64 @@ def fixed_rates(options: argparse.Namespace, servers: dict[str, Server]) -> None
 
 
 def highest_rates(options: argparse.Namespace, servers: dict[str, Server]) -> None:
-    """Alternates between the builds' searches. A repeated search starts at the previous result, in small steps."""
-    results: dict[Case, list[float]] = defaultdict(list)
-    for number, clients in itertools.product(range(1, options.runs + 1), options.clients):
-        searches = {}
-        for build in servers:
-            earlier = results[build, clients]
-            start = options.start_rate or START_RATES[clients]
-            is_repeated = earlier and earlier[-1]
-            searches[build] = RateSearch(int(earlier[-1]), PRECISION) if is_repeated else RateSearch(start, STEP_MAX)
-        while rates := {build: offered for build, search in searches.items() if (offered := search.next_rate())}:
-            for build, offered in rates.items():
-                run = measure(options, servers[build], (build, clients), offered, number)
-                searches[build].record(offered, p99(run.figures["delivery"]) < options.p99_millis and not run.errors())
-        for build, search in searches.items():
-            results[build, clients].append(search.passed)
+    """Alternates between the searches. A repeated search starts at the previous result, in small steps."""
+    starts = chosen(options.highest_rate, servers)
+    results: dict[Case, list[float]] = {case: [] for case in starts}
+    header("Build", "Clients", "Rate", "Run", *columns(options))
+    for number in range(1, options.runs + 1):
+        searches = {
+            case: RateSearch(int(found[-1]), PRECISION) if found and found[-1] else RateSearch(starts[case], STEP_FIRST)
+            for case, found in results.items()
+        }
+        while rates := {case: offered for case, search in searches.items() if (offered := search.next_rate())}:
+            for case, offered in rates.items():
+                run = measure(options, servers[case[0]], case, offered, number)
+                searches[case].record(offered, p99(run.figures["delivery"]) < options.p99_millis and not run.errors())
+        for case, search in searches.items():
+            results[case].append(search.passed)
     header("Build", "Clients", f"Highest rate with a delivery p99 under {options.p99_millis} ms, messages/s")
     for case, found in results.items():
         row(*case, spread(found))
     report_ratios("Highest rate", results)
 
 
+def start_servers(
+    options: argparse.Namespace, root: Path, stack: ExitStack, nodes: dict[str, Path]
+) -> dict[str, Server]:
+    if not options.units:
+        return {
+            build: stack.enter_context(single_node(options, root / f"{build.lower()}-{options.database}", node))
+            for build, node in nodes.items()
+        }
+    plans = {
+        f"{build}, {n} unit(s)": (install(root, options.tim, node), Shape(n, n, 0, True, has_offline_notices=False))
+        for build, node in nodes.items()
+        for n in sorted(options.units)
+    }
+    clusters = stack.enter_context(deployed(root, list(plans.values())))
+    return {name: limited_cluster(options, cluster) for name, cluster in zip(plans, clusters, strict=True)}
+
+
 def app(options: argparse.Namespace, root: Path) -> None:
-    """Keeps one node per build running, and measures them in turn."""
-    if options.top_statements and (options.database != "postgres" or options.p99_millis):
+    """Keeps all servers running, and measures them in turn."""
+    builds = {name: node for name, node in (("Baseline", options.baseline), ("Current", options.node)) if node}
+    if options.clients or not (options.highest_rate or options.beside):
+        options.rates = options.rates or [300]
+    if options.rates and not options.clients:
+        options.clients = [Choice(build, clients) for build in builds for clients in ("bare", "app")]
+    used = {each.build for each in options.clients + options.highest_rate + options.beside}
+    if not used <= builds.keys():
+        sys.exit("The prefix baseline: needs a node to compare with. Add --baseline.")
+    if options.top_statements and (options.database != "postgres" or not options.rates):
         sys.exit("--top-statements applies only to fixed rates on PostgreSQL. Use --database postgres and --rates.")
-    if options.start_rate and not options.p99_millis:
-        sys.exit("--start-rate applies only to the search. Add --highest-rate, or use --rates.")
+    if options.units and (options.keep or options.beside or options.top_statements):
+        sys.exit("--keep, --beside and --top-statements apply only to a single node. Remove them, or --units.")
     with ExitStack() as stack:
-        builds = {"Baseline": options.baseline, "Current": options.node}
-        nodes = {name: node for name, node in builds.items() if node}
-        servers = {name: stack.enter_context(prepared_server(options, root, node)) for name, node in nodes.items()}
-        header("Build", "Clients", "Rate", "Run", *columns(options))
-        (highest_rates if options.p99_millis else fixed_rates)(options, servers)
+        servers = start_servers(options, root, stack, {build: builds[build] for build in sorted(used)})
+        in_parallel(Server.prepare, servers.values())
+        if options.rates:
+            fixed_rates(options, servers)
+        if options.highest_rate:
+            highest_rates(options, servers)
+        if options.beside:
+            report_interference(options, {case: servers[case[0]] for case in chosen(options.beside, servers)})

@@ -1,4 +1,4 @@
-"""Runs `tim bench app` against one node, and samples the server during the measurement only."""
+"""Runs `tim bench app` against a node or a cluster, and samples the server during the measurement only."""
 
 import argparse
 import json
@@ -7,20 +7,25 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from .databases import Postgres
-from .node import Site, fresh_site
+from .deployment import Deployment
+from .messenger import serving
+from .node import Site, site_in
 from .statements import Statement, StatementCounter, counting_statements
 from .support import Figures
 from .usage import cpu_seconds
 
 RUN_SECONDS_MAX = 3_600
-# Otherwise the logouts after one run would notify all friends during the next.
-CONFIG = "sessions.offline_notices = false\n"
+# For this long after its start or a view change, a node answers every sync from the database.
+STARTUP_SECONDS = 45
+# With offline notices, the logouts after one run would notify all friends during the next.
+CONFIG = "sessions.offline_notices = false\nsearch.requests_per_minute = 0\n"
 
 
 @dataclass(frozen=True)
@@ -44,21 +49,45 @@ class Run:
         return int(self.figures["checks"]["refused"] + sum(each["errors"] for each in self.figures["app"]["requests"]))
 
 
+def sleep_until(moment: float) -> None:
+    time.sleep(max(0, moment - time.monotonic()))
+
+
 @dataclass(frozen=True)
 class Server:
-    """A running node with its database."""
+    """Running nodes with their databases."""
 
-    site: Site
-    pids: dict[str, int]
-    counter: StatementCounter | None
+    options: argparse.Namespace
+    directory: Path
+    addresses: list[str]
+    pids: dict[str, list[int]]
+    databases: list[Postgres]
+    # Only a single node has these two.
+    site: Site | None = None
+    counter: StatementCounter | None = None
+    limited: Callable[[], AbstractContextManager[None]] = nullcontext
+    started: float = field(default_factory=time.monotonic)
 
-    def measure(self, clients: str, rate: int, duration: str) -> Run:
+    def prepare(self) -> None:
+        """Creates the missing accounts, friendships and rooms, and fills the nodes' caches."""
+        self.generate("--clients bare --rate 1 --duration 1ms", lambda: None)
+        for database in self.databases:
+            # Otherwise autovacuum and the checkpointer would do this during a measurement.
+            database.sql("VACUUM ANALYZE")
+            database.sql("CHECKPOINT")
+        os.sync()
+        sleep_until(self.started + STARTUP_SECONDS)
+
+    def measure(self, clients: str, rate: int, more: str = "", on_start: Callable[[], None] = lambda: None) -> Run:
+        arguments = f"--clients {clients} --rate {rate} --duration {self.options.duration} --no-probes {more}"
+        return self.generate(arguments, on_start)
+
+    def generate(self, arguments: str, on_start: Callable[[], None]) -> Run:
         """Exits if a check of `tim bench` fails."""
-        options = self.site.options
-        arguments = f"--sessions {options.sessions} --clients {clients} --rate {rate} --duration {duration} -o json"
-        url = f"ws://127.0.0.1:{self.site.ports['client']}/tim"
-        command = [str(options.tim), "bench", "app", "--url", url, *arguments.split()]
-        env = os.environ | {"XDG_DATA_HOME": str(self.site.directory)}
+        sessions = self.options.sessions * len(self.addresses)
+        command = [str(self.options.tim), *f"bench app --sessions {sessions} {arguments} -o json".split()]
+        command += [f"--url=ws://{address}/tim" for address in self.addresses]
+        env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
         with (
             tempfile.TemporaryFile("w+") as output,
             subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=True, env=env) as process,
@@ -66,7 +95,7 @@ class Server:
             timer = threading.Timer(RUN_SECONDS_MAX, process.kill)
             timer.start()
             try:
-                log, seconds, statements = self.follow(process)
+                log, seconds, statements = self.follow(process, on_start)
                 process.wait()
             finally:
                 timer.cancel()
@@ -76,41 +105,43 @@ class Server:
                 sys.exit(f"{' '.join(command)} failed:\n{output.read()}{log[-2000:]}")
             return Run(json.load(output)["figures"], seconds, statements)
 
-    def follow(self, process: subprocess.Popen[str]) -> tuple[str, dict[str, float], list[Statement]]:
+    def follow(
+        self, process: subprocess.Popen[str], on_start: Callable[[], None]
+    ) -> tuple[str, dict[str, float], list[Statement]]:
         """Reads the generator's log, and returns it with the CPU times and statements between its two markers."""
         assert process.stderr
-        pids = self.pids | {"generator": process.pid}
+        pids = self.pids | {"generator": [process.pid]}
         log = ""
         before: dict[str, float] = {}
         seconds: dict[str, float] = {}
         statements: list[Statement] = []
-        for line in process.stderr:
-            log += line
-            if line == "measurement started\n":
-                if self.counter:
-                    self.counter.reset()
-                before = {name: cpu_seconds(pid) for name, pid in pids.items()}
-            elif line == "measurement ended\n":
-                seconds = {name: cpu_seconds(pid) - before[name] for name, pid in pids.items()}
-                statements = self.counter.read() if self.counter else []
+        with ExitStack() as limits:
+            for line in process.stderr:
+                log += line
+                if line == "measurement started\n":
+                    if self.counter:
+                        self.counter.reset()
+                    limits.enter_context(self.limited())
+                    before = {name: sum(map(cpu_seconds, each)) for name, each in pids.items()}
+                    on_start()
+                elif line == "measurement ended\n":
+                    seconds = {name: sum(map(cpu_seconds, each)) - before[name] for name, each in pids.items()}
+                    statements = self.counter.read() if self.counter else []
+                    limits.close()
         return log, seconds, statements
 
 
 @contextmanager
-def prepared_server(options: argparse.Namespace, root: Path, node: Path) -> Iterator[Server]:
-    """Starts a node on a new database, and creates the accounts, friendships and rooms."""
+def single_node(options: argparse.Namespace, directory: Path, node: Path) -> Iterator[Server]:
     with ExitStack() as stack:
-        site = stack.enter_context(fresh_site(options, root, options.database, CONFIG))
-        database, counter, pids = site.database, None, {}
-        if isinstance(database, Postgres):
-            counter = stack.enter_context(counting_statements(database))
-            pids["database"] = database.pid
-        pids["node"] = stack.enter_context(site.running(node))
-        server = Server(site, pids, counter)
-        server.measure("bare", 1, "1ms")
-        if isinstance(database, Postgres):
-            # Otherwise autovacuum and the checkpointer would do this during a measurement.
-            database.sql("VACUUM ANALYZE")
-            database.sql("CHECKPOINT")
-        os.sync()
-        yield server
+        site = stack.enter_context(site_in(options, directory, options.database, CONFIG))
+        databases = [site.database] if isinstance(site.database, Postgres) else []
+        counter = stack.enter_context(counting_statements(databases[0])) if databases else None
+        pids = {"node": [stack.enter_context(serving(site, node))], "database": [each.pid for each in databases]}
+        yield Server(options, directory, [f"127.0.0.1:{site.ports['client']}"], pids, databases, site, counter)
+
+
+def limited_cluster(options: argparse.Namespace, cluster: Deployment) -> Server:
+    pids = {"node": [each.pid for each in cluster.nodes], "database": [each.pid for each in cluster.databases]}
+    addresses = [each["client"] for each in cluster.addresses]
+    return Server(options, cluster.directory, addresses, pids, cluster.databases, limited=cluster.limited)

@@ -11,10 +11,14 @@ from contextlib import closing
 
 from .support import Figures
 
-ACK, REGISTER, LOGIN, OFFLINE, OFFLINE_END, REQUEST, MESSAGE, EXTENSION = 12, 14, 16, 17, 18, 41, 90, 98
+ACK, PING, REGISTER, LOGIN, OFFLINE, OFFLINE_END, REQUEST, MESSAGE, EXTENSION = 12, 13, 14, 16, 17, 18, 41, 90, 98
 JSON_BIT = SYNC_BIT = 0x80
 FINAL, BINARY, CLOSE = 0x80, 2, 8
 TIMEOUT_SECONDS = 120
+
+
+class Rejected(SystemExit):
+    """An error response. It ends the program unless it is caught."""
 
 
 def connect(port: int) -> closing[http.client.HTTPConnection]:
@@ -90,7 +94,7 @@ class Session:
                 self.write(frame(ACK) + data[1:5])
             value: Figures = json.loads(data[start:] or b"{}")
             if value.get("error"):
-                sys.exit(f"the node returned an error: {value}")
+                raise Rejected(f"the node returned an error: {value}")
             if data[0] & ~SYNC_BIT == command and fits(value):
                 return value
 
@@ -112,6 +116,13 @@ class Session:
 
     def call(self, op: str, **request: object) -> Figures:
         """Sends a request of command 98 and returns its response."""
+        self.start_call(op, **request)
+        return self.response()
+
+    def start_call(self, op: str, **request: object) -> None:
         self.last_id += 1
         self.write(frame(EXTENSION, {"id": self.last_id, "op": op} | request))
+
+    def response(self) -> Figures:
+        """Waits for the response to the latest call."""
         return self.receive(EXTENSION, lambda response: response.get("id") == self.last_id)

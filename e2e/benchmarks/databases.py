@@ -62,12 +62,13 @@ class Postgres:
         self.bin = Path(run("pg_config", "--bindir").strip())
         self.user = ["runuser", "-u", "postgres", "--"] if os.geteuid() == 0 else []
         self.data = directory / "postgres"
-        self.data.mkdir()
-        if self.user:
-            shutil.chown(self.data, "postgres")
         self.port = free_port()
         self.dsn = f"postgres://postgres@127.0.0.1:{self.port}/postgres?sslmode=disable"
-        run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
+        if not self.data.exists():
+            self.data.mkdir()
+            if self.user:
+                shutil.chown(self.data, "postgres")
+            run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
         self.pid = self.start()
 
     def start(self) -> int:

@@ -46,6 +46,7 @@ class Shape:
     conversations: int
     has_limits: bool
     empty_databases: int = 0
+    has_offline_notices: bool = True
 
 
 @dataclass(frozen=True)
@@ -92,6 +93,7 @@ def manifest(shape: Shape, databases: list[Postgres]) -> str:
     config = {
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
         "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
+        "sessions": {"offline_notices": shape.has_offline_notices},
     }
     spec = {
         "replicas": shape.nodes,

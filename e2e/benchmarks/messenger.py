@@ -50,7 +50,7 @@ SELECT slot, conversation, '{account}', 0, '{sealed}', 1 FROM tim_conversation W
 
 
 @contextmanager
-def serving(options: argparse.Namespace, site: Site) -> Iterator[int]:
+def serving(site: Site, node: Path) -> Iterator[int]:
     """Runs the node at its highest feature level, and yields its process ID."""
 
     def is_upgraded() -> bool:
@@ -59,7 +59,7 @@ def serving(options: argparse.Namespace, site: Site) -> Iterator[int]:
             level = json.load(connection.getresponse())["featureLevel"]
         return bool(level["active"] == level["supported"])
 
-    with site.running(options.node) as pid:
+    with site.running(node) as pid:
         until("the highest feature level", is_upgraded)
         yield pid
 
@@ -173,7 +173,7 @@ def conversation_lists(options: argparse.Namespace, root: Path) -> None:
     for engine in options.databases:
         with (
             fresh_site(options, root, engine, f'admin.tokens_file = "{root}/administrators.toml"\n') as site,
-            serving(options, site),
+            serving(site, options.node),
         ):
             conversation_list(options, site, token)
 
@@ -345,17 +345,17 @@ def messenger(options: argparse.Namespace, root: Path) -> None:
     if "list" in options.workloads:
         conversation_lists(options, root)
     if "rooms" in options.workloads:
-        with fresh_site(options, root, "sqlite") as site, serving(options, site):
+        with fresh_site(options, root, "sqlite") as site, serving(site, options.node):
             room_writes(options, site)
     for engine in options.databases if "search" in options.workloads else []:
         with (
             fresh_site(options, root, engine, "search.requests_per_minute = 0\n") as site,
-            serving(options, site) as pid,
+            serving(site, options.node) as pid,
         ):
             search(options, site, pid)
     size = options.megabytes * MEGABYTE
     for title, keys in attachment_stores(options, root) if "files" in options.workloads else []:
         keys |= {"file_bytes_max": size, "quota_bytes": 2 * size}
         config = "".join(f"attachments.{key} = {json.dumps(value)}\n" for key, value in keys.items())
-        with fresh_site(options, root, "sqlite", config) as site, serving(options, site) as pid:
+        with fresh_site(options, root, "sqlite", config) as site, serving(site, options.node) as pid:
             transfer(options, site.ports["client"], pid, title)

@@ -39,8 +39,11 @@ class Site:
 
     def __init__(self, options: argparse.Namespace, directory: Path, database: Database, more_config: str) -> None:
         self.options, self.directory, self.database = options, directory, database
-        self.ports = {name: free_port() for name in ("peer", "client", "admin")}
-        (directory / "dsn").mkdir()
+        # A reused directory keeps its ports, because `tim bench` stores its accounts by address.
+        if not (ports := directory / "ports.json").exists():
+            ports.write_text(json.dumps({name: free_port() for name in ("peer", "client", "admin")}))
+        self.ports: dict[str, int] = json.loads(ports.read_text())
+        (directory / "dsn").mkdir(exist_ok=True)
         (directory / "dsn/d0").write_text(database.dsn)
         config = CONFIG.format(data=directory, keys=directory.parent / ".tim/bench", **self.ports)
         (directory / "node.toml").write_text(config + more_config)
@@ -89,9 +92,15 @@ class Site:
 
 
 @contextmanager
+def site_in(options: argparse.Namespace, directory: Path, engine: str, more_config: str) -> Iterator[Site]:
+    """Reuses the directory's database if it has one."""
+    directory.mkdir(exist_ok=True)
+    directory.chmod(0o711)
+    with closing(DATABASES[engine](directory)) as database:
+        yield Site(options, directory, database, more_config)
+
+
+@contextmanager
 def fresh_site(options: argparse.Namespace, root: Path, engine: str, more_config: str = "") -> Iterator[Site]:
-    with tempfile.TemporaryDirectory(dir=root) as name:
-        directory = Path(name)
-        directory.chmod(0o711)
-        with closing(DATABASES[engine](directory)) as database:
-            yield Site(options, directory, database, more_config)
+    with tempfile.TemporaryDirectory(dir=root) as name, site_in(options, Path(name), engine, more_config) as site:
+        yield site

@@ -164,11 +164,11 @@ def send_rate(options: argparse.Namespace, root: Path, engine: str, load: str, r
     pairs, window = WORKLOADS[load]
     arguments = f"direct --pairs {pairs} --window {window}"
     with fresh_site(options, root, engine, config) as site:
-        with serving(options, site) as pid, ThreadPoolExecutor(1) as pool:
+        with serving(site, options.node) as pid, ThreadPoolExecutor(1) as pool:
             first = pool.submit(site.load, pid, f"{arguments} --rate 100 --duration 3s")
             register_online(site, token, first, 2 * pairs, receiver)
             first.result()
-        with serving(options, site) as pid:
+        with serving(site, options.node) as pid:
             return rate(site.load(pid, arguments))
 
 
@@ -178,7 +178,7 @@ def push(options: argparse.Namespace, root: Path) -> None:
     with receiver.running():
         config = push_config(root, receiver) + "accounts.allow_non_friend_messages = true\n"
         for engine in options.databases if "wake" in options.workloads else []:
-            with fresh_site(options, root, engine, config) as site, serving(options, site):
+            with fresh_site(options, root, engine, config) as site, serving(site, options.node):
                 wake_latency(options, site, receiver)
         for engine in options.databases if "send" in options.workloads else []:
             for load in WORKLOADS:

@@ -5,6 +5,8 @@ from dataclasses import dataclass
 
 # The search ends once a rate that has failed is at most this factor above one that has passed.
 PRECISION = 1.1
+# The first step from an estimate. An estimate within this factor of the result takes three runs.
+STEP_FIRST = 1.2
 STEP_MAX = 2.0
 RATE_MIN = 5
 RATE_MAX = 100_000

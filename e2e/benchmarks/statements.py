@@ -46,6 +46,9 @@ class StatementCounter:
         """Returns the statements since the reset, the most frequent first."""
         return [Statement(*fields) for fields in json.loads(self.query(STATEMENTS))]
 
+    def calls(self) -> int:
+        return sum(each.calls for each in self.read())
+
 
 @contextmanager
 def counting_statements(database: Postgres) -> Iterator[StatementCounter]:
@@ -56,5 +59,5 @@ def counting_statements(database: Postgres) -> Iterator[StatementCounter]:
     command = [str(database.bin / "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1", dsn]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as psql:
         counter = StatementCounter(psql)
-        counter.query("CREATE EXTENSION pg_stat_statements; SELECT 1")
+        counter.query("SET client_min_messages = error; CREATE EXTENSION IF NOT EXISTS pg_stat_statements; SELECT 1")
         yield counter

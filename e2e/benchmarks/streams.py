@@ -164,5 +164,5 @@ streamed_messages = {{streams_per_node_max = {options.streams}, pieces_per_secon
 """
     print("| Workload | Result | Target |\n|---|---|---|")
     for kind in options.writers:
-        with fresh_site(options, root, "sqlite", config) as site, serving(options, site) as pid:
+        with fresh_site(options, root, "sqlite", config) as site, serving(site, options.node) as pid:
             measure(options, site, pid, token, kind)
