@@ -31,6 +31,7 @@ from benchmarks.repartition import repartition
 from benchmarks.rotation import rotation
 from benchmarks.streams import streams
 from benchmarks.support import Figures, free_port, rate, run, spread
+from benchmarks.syncs import syncs
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
 
@@ -189,6 +190,14 @@ def parse() -> argparse.Namespace:
     part.add_argument("--conversations", type=positive, default=200, help="of each session")
     part.add_argument("--check-seconds", type=positive, default=2, help="the interval between checks")
     part.add_argument("--logins", type=positive, help="measure a wave of this many logins instead")
+    part = parts.add_parser("syncs", parents=[cli], help="measure unchanged list syncs and idle SDK sessions")
+    part.set_defaults(part=syncs)
+    part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    part.add_argument("--lists", nargs="*", type=positive, default=[30, 2_000], help="sizes of the unchanged lists")
+    part.add_argument("--sessions", type=positive, default=20_000, help="that are idle")
+    part.add_argument("--conversations", type=positive, default=50, help="of each idle session")
+    part.add_argument("--seconds", type=positive, default=15, help="of each measurement")
+    part.add_argument("--runs", type=positive, default=3, help="of the idle measurement")
     part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
     part.set_defaults(part=repartition)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))

@@ -29,15 +29,15 @@ IDLE_COLUMNS = (
     "Of that without sessions",
 )
 WAVE_COLUMNS = ("Logged in, s", "Backlog delivered, s", "Database CPU, s", "Node CPU, s", "Searches")
-# Both builds use the same database, so the level is held at one that every release knows.
-CONFIG = """
-upgrade.hold_feature_level = 1
+SESSIONS_CONFIG = """
 accounts.allow_non_friend_messages = true
 sessions.per_account_max = 1000
 sessions.per_device_class_max = 1000
 sessions.login_interval_seconds = 0
 sessions.offline_notices = false
 """
+# Both builds use the same database, so the level is held at one that every release knows.
+CONFIG = f"{SESSIONS_CONFIG}upgrade.hold_feature_level = 1\n"
 
 
 def connect_everyone(site: Site, count: int) -> list[str]:
