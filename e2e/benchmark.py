@@ -54,6 +54,12 @@ WORKLOADS = {
         lambda figures: figures["delivery"]["p99Milliseconds"],
         lower_is_better=True,
     ),
+    "paced": Workload(
+        "Delivery p99 of 1,000 pairs at 1 message/s each, ms",
+        "direct --pairs 1000 --rate 1000",
+        lambda figures: figures["delivery"]["p99Milliseconds"],
+        lower_is_better=True,
+    ),
     "idle": Workload(
         "Bytes per idle session, 5,000 sessions",
         "idle --sessions 5000 --duration 1s",
