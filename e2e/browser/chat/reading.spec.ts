@@ -10,6 +10,8 @@ test("older history loads on scroll, the position is kept, and a button leads to
     }
   }, numbered(40));
   await receives(bob, "message 40.");
+  // The page throttles read positions, and opens at the first message that the server counts as unread.
+  await hasReceipt(alice, "message 40.", "Read");
   await reload(bob);
   await expect(bob.at(".messages > *")).toHaveCount(30);
   await expect(message(bob, "message 40.")).toBeInViewport();
