@@ -77,9 +77,13 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
   await say(bob, "gladly");
   await actOn(alice, "lunch", "Edit");
   await say(alice, "lunch at two?");
+  // The composer stays in edit mode until the edit is stored.
+  await alice.shows(".mine .text", "lunch at two?");
   await alice.click(".reactions button", "👍");
   const long = "x".repeat(70_000);
   await say(alice, long);
+  // If it arrived behind the details panel, its end would never be in view, and it would stay unread.
+  await hasReceipt(alice, "xxx", "Read");
   await toggle(bob, "Mute notifications");
   await bob.page.getByRole("img", { name: "Muted" }).waitFor();
 

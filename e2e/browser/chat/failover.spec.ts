@@ -1,4 +1,5 @@
-import { test } from "../support/fixtures.ts";
+import { requestToken } from "../../../node/sdk/src/index.ts";
+import { expect, test } from "../support/fixtures.ts";
 import { choose, hasReceipt, LOGIN, register, say } from "./steps.ts";
 
 test.use({ clusterOptions: { secondDataCenter: true } });
@@ -13,6 +14,10 @@ test("the page fails over to another data centre", async ({ open, cluster }) => 
   );
   // After each login the page asks its own server for a newer version.
   tab.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
+
+  // Accounts are replicated asynchronously.
+  const { url } = dataCenters.find(({ url }: { url: string }) => !url.includes(new URL(cluster.url).host));
+  await expect(() => requestToken(url, { name: "alice", password: "secret" })).toPass();
 
   const elsewhere = tab.page.waitForEvent("websocket", (socket) => !socket.url().includes(new URL(cluster.url).host));
   await cluster.kill();

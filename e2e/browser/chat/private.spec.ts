@@ -159,6 +159,7 @@ test("a second device catches up, and a message written offline arrives once", a
   await startAccepting(bob);
   await submit(bob, invitation, "Alice");
   await say(bob, "first");
+  await receives(alice, "first");
   await say(alice, "second");
   await receives(bob, "second");
 
