@@ -6,7 +6,12 @@ import { type ConversationSummary, type Response, toSummary, type WireConversati
 import { type Conversation, conversationId, type Message, mentionsAccount } from "./model.ts";
 
 const UNREAD_MAX = 100;
-const PREDICTIONS_MAX = 1000;
+/** A `mid` from here on is a hybrid logical clock: its conversation is replicated between data centres or clusters. */
+const REPLICATED_MID_MIN = 2 ** 32;
+
+/** How closely the predicted list matches the server's, from best to worst. */
+export const Accuracy = { Exact: 0, Approximate: 1, Unknown: 2 } as const;
+export type Accuracy = (typeof Accuracy)[keyof typeof Accuracy];
 
 /** A conversation list that survives `JSON.stringify`. Its fields are not part of the API. */
 export interface SavedList {
@@ -16,17 +21,40 @@ export interface SavedList {
   items: WireConversation[];
 }
 
-/** Returns the fields that change. It is applied again to each newer state, so it must be idempotent. */
-export type Prediction = (summary: ConversationSummary) => Partial<ConversationSummary> | undefined;
+/** A message from another account. */
+interface Received {
+  mid: number;
+  isMention: boolean;
+}
+
+/** The merged events of one conversation. Their order and duplicates do not matter, except for `preferences`. */
+export interface Changes {
+  /** The newest message. */
+  preview?: Message;
+  /** The newest messages after `sentMid`, oldest first, and at most `UNREAD_MAX`. */
+  received?: Received[];
+  /** The newest message from this account. The server counts only later ones as unread. */
+  sentMid?: number;
+  readMid?: number;
+  peerReadMid?: number;
+  preferences?: { pinned?: boolean; muted?: boolean };
+  /** Whether something else has changed, which may have removed messages. */
+  isStale?: boolean;
+}
+
+type Counts = Pick<ConversationSummary, "unread" | "mentions">;
 
 export class ConversationList {
   #account: string;
   #token?: string;
   /** By the server's key. */
-  #synced = new Map<string, { wire: WireConversation; summary: ConversationSummary }>();
-  #predictions: { number: number; id: string; prediction: Prediction }[] = [];
-  #predicted = 0;
-  /** By `conversationId`. */
+  #wire = new Map<string, { wire: WireConversation; summary: ConversationSummary }>();
+  /** By `conversationId`, like the maps below. */
+  #synced = new Map<string, ConversationSummary>();
+  /** The changes that no complete sync covers, and the received messages that are still unread. */
+  #changes = new Map<string, Changes>();
+  /** The changes since the latest sync began. */
+  #duringSync = new Map<string, Changes>();
   #view = new Map<string, ConversationSummary>();
   #sorted?: ConversationSummary[];
 
@@ -52,9 +80,12 @@ export class ConversationList {
     return this.#sorted;
   }
 
-  /** The number of predictions so far. A sync that starts now passes it to `confirm` when it is complete. */
-  get predicted(): number {
-    return this.#predicted;
+  /** The worst accuracy of all conversations. */
+  get accuracy(): Accuracy {
+    return [...this.#changes.keys()].reduce<Accuracy>(
+      (worst, id) => worse(worst, this.#project(id)[1]),
+      Accuracy.Exact,
+    );
   }
 
   get(conversation: Conversation): ConversationSummary | undefined {
@@ -62,7 +93,7 @@ export class ConversationList {
   }
 
   save(): SavedList {
-    const items = [...this.#synced.values()].map(({ wire }) => wire);
+    const items = [...this.#wire.values()].map(({ wire }) => wire);
     return { version: 1, account: this.#account, token: this.#token, items };
   }
 
@@ -74,65 +105,144 @@ export class ConversationList {
 
   clear(): void {
     this.#token = undefined;
-    this.#synced.clear();
+    this.#wire.clear();
     if (this.#view.size > 0) this.#rebuild();
   }
 
   apply({ conversations = [], removed = [], token }: Response): void {
-    for (const key of removed) this.#synced.delete(key);
-    for (const wire of conversations) this.#synced.set(wire.key, { wire, summary: toSummary(wire, this.#account) });
+    for (const key of removed) this.#wire.delete(key);
+    for (const wire of conversations) this.#wire.set(wire.key, { wire, summary: toSummary(wire, this.#account) });
     this.#token = token ?? this.#token;
     if (conversations.length + removed.length > 0) this.#rebuild();
   }
 
-  predict(conversation: Conversation, prediction: Prediction): void {
+  /** Returns the conversation's accuracy afterwards. */
+  predict(conversation: Conversation, changes: Changes): Accuracy {
     const id = conversationId(conversation);
-    this.#predictions.push({ number: ++this.#predicted, id, prediction });
-    if (this.#predictions.length > PREDICTIONS_MAX) this.#predictions.shift();
-    this.#overlay(id, prediction);
+    for (const all of [this.#changes, this.#duringSync]) all.set(id, merge(all.get(id), changes));
+    return this.#update(id);
   }
 
-  /** Drops the predictions up to `predicted`, because the synced state includes what they anticipated. */
-  confirm(predicted: number): void {
-    const count = this.#predictions.length;
-    this.#predictions = this.#predictions.filter(({ number }) => number > predicted);
-    if (this.#predictions.length < count) this.#rebuild();
+  /** Call it before the first request of a sync. */
+  beginSync(): void {
+    this.#duringSync.clear();
+  }
+
+  /** Drops the changes from before `beginSync`, because the synced state includes them. */
+  completeSync(): void {
+    for (const [id, { received = [], isStale }] of this.#changes) {
+      const synced = this.#synced.get(id);
+      // These give the counts after a later partial read.
+      const unread = synced?.unread && !isStale ? between(received, synced.readMid, endOf(synced)) : [];
+      if (unread.length === 0 && !this.#duringSync.has(id)) this.#changes.delete(id);
+      else this.#changes.set(id, merge({ received: unread }, this.#duringSync.get(id)));
+      this.#update(id);
+    }
   }
 
   #rebuild(): void {
-    this.#view = new Map(
-      [...this.#synced.values()].map(({ summary }) => [conversationId(summary.conversation), summary]),
+    this.#synced = new Map(
+      [...this.#wire.values()].map(({ summary }) => [conversationId(summary.conversation), summary]),
     );
-    for (const { id, prediction } of this.#predictions) this.#overlay(id, prediction);
+    this.#view = new Map(this.#synced);
+    for (const id of this.#changes.keys()) this.#update(id);
     this.#sorted = undefined;
   }
 
-  #overlay(id: string, prediction: Prediction): void {
-    const summary = this.#view.get(id);
-    const changes = summary && prediction(summary);
-    if (!changes) return;
-    this.#view.set(id, { ...summary, ...changes });
-    this.#sorted = undefined;
+  #project(id: string): [ConversationSummary | undefined, Accuracy] {
+    const [synced, changes] = [this.#synced.get(id), this.#changes.get(id)];
+    if (!changes) return [synced, Accuracy.Exact];
+    return synced ? project(synced, changes) : [undefined, Accuracy.Unknown];
+  }
+
+  #update(id: string): Accuracy {
+    const [[summary, accuracy], shown] = [this.#project(id), this.#view.get(id)];
+    if (summary && Object.entries(summary).some(([name, value]) => value !== shown?.[name as keyof typeof shown])) {
+      this.#view.set(id, summary);
+      this.#sorted = undefined;
+    }
+    return accuracy;
   }
 }
 
-export function afterMessage(message: Message, me: string): Prediction {
-  const preview = { ...message, data: undefined };
-  return (summary) => {
-    if (preview.mid <= (summary.preview?.mid ?? 0)) return undefined;
-    const isUnread = preview.from !== me && preview.mid > summary.readMid;
-    const unread = isUnread ? Math.min(summary.unread + 1, UNREAD_MAX) : 0;
-    const mentions = isUnread ? Math.min(summary.mentions + Number(mentionsAccount(message, me)), unread) : 0;
-    return { preview, unread, mentions, timestamp: Math.max(summary.timestamp, preview.timestamp) };
+/** Takes the message as the server has stored it, so not decrypted. */
+export function afterMessage(message: Message, me: string): Changes {
+  const [{ mid, from }, preview] = [message, { ...message, data: undefined }];
+  if (from === me) return { preview, sentMid: mid };
+  return { preview, received: [{ mid, isMention: mentionsAccount(message, me) }] };
+}
+
+const worse = (a: Accuracy, b: Accuracy) => (a > b ? a : b);
+
+/** The synced summary accounts for all messages up to this `mid`. */
+const endOf = ({ preview, clearedMid }: ConversationSummary) => Math.max(preview?.mid ?? 0, clearedMid);
+
+const between = (messages: Received[], after: number, upTo = Infinity) =>
+  messages.filter(({ mid }) => mid > after && mid <= upTo);
+
+function merge(earlier: Changes = {}, later: Changes = {}): Changes {
+  const highest = (name: "sentMid" | "readMid" | "peerReadMid") => Math.max(earlier[name] ?? 0, later[name] ?? 0);
+  const byMid = new Map([...(earlier.received ?? []), ...(later.received ?? [])].map((each) => [each.mid, each]));
+  const received = between([...byMid.values()], highest("sentMid")).sort((a, b) => a.mid - b.mid);
+  return {
+    preview: (later.preview?.mid ?? 0) > (earlier.preview?.mid ?? 0) ? later.preview : earlier.preview,
+    received: received.slice(-UNREAD_MAX),
+    sentMid: highest("sentMid"),
+    readMid: highest("readMid"),
+    peerReadMid: highest("peerReadMid"),
+    preferences: {
+      pinned: later.preferences?.pinned ?? earlier.preferences?.pinned,
+      muted: later.preferences?.muted ?? earlier.preferences?.muted,
+    },
+    isStale: earlier.isStale || later.isStale,
   };
 }
 
-/** The unread count after a partial read is left to the server. */
-export function afterOwnRead(mid: number): Prediction {
-  return ({ readMid, preview }) =>
-    mid > readMid ? { readMid: mid, ...(mid >= (preview?.mid ?? 0) && { unread: 0, mentions: 0 }) } : undefined;
+/** Returns the summary after the changes. The synced state may include some of them already. */
+function project(synced: ConversationSummary, changes: Changes): [ConversationSummary, Accuracy] {
+  const { readMid = 0, peerReadMid = 0, preferences, isStale } = changes;
+  const preview = changes.preview && changes.preview.mid > endOf(synced) ? changes.preview : undefined;
+  let [counts, accuracy] = countUnread(synced, changes);
+  // There, a `mid` does not show which messages a sync, a read position or an own message covers.
+  const isReplicated = Math.max(changes.preview?.mid ?? 0, readMid, peerReadMid) >= REPLICATED_MID_MIN;
+  // An open friend request competes with the messages for the preview.
+  const hasRequest = synced.contact === "incoming" || synced.contact === "outgoing";
+  if (isReplicated || (preview && hasRequest)) accuracy = worse(accuracy, Accuracy.Approximate);
+  if (isStale || (preview && synced.invited)) accuracy = Accuracy.Unknown;
+  const summary = {
+    ...synced,
+    ...counts,
+    ...(preview && { preview, timestamp: Math.max(synced.timestamp, preview.timestamp) }),
+    readMid: Math.max(synced.readMid, readMid),
+    peerReadMid: Math.max(synced.peerReadMid, peerReadMid),
+    pinned: preferences?.pinned ?? synced.pinned,
+    muted: preferences?.muted ?? synced.muted,
+  };
+  return [summary, accuracy];
 }
 
-export function afterPeerRead(mid: number): Prediction {
-  return ({ peerReadMid }) => (mid > peerReadMid ? { peerReadMid: mid } : undefined);
+function countUnread(synced: ConversationSummary, changes: Changes): [Counts, Accuracy] {
+  const { received = [], sentMid = 0, readMid = 0 } = changes;
+  const [end, position, hasRead] = [endOf(synced), Math.max(synced.readMid, readMid), readMid > synced.readMid];
+  const newer = between(received, Math.max(end, position));
+  const countsOnlyNewer =
+    synced.unread === 0 || sentMid > end || (hasRead && readMid >= end) || newer.length === UNREAD_MAX;
+  if (countsOnlyNewer) return [count(newer), Accuracy.Exact];
+
+  const unread = Math.min(synced.unread + newer.length, UNREAD_MAX);
+  const sum = { unread, mentions: Math.min(synced.mentions + count(newer).mentions, unread) };
+  // At the cap, each new message displaces an old one, which may be a mention.
+  const keepsMentions = synced.mentions === 0 || synced.unread + newer.length <= UNREAD_MAX;
+  if (!hasRead && keepsMentions) return [sum, Accuracy.Exact];
+
+  // The synced counts can be split only if this client has received the messages behind them.
+  const older = between(received, position, end);
+  const hasAllUnread = synced.unread < UNREAD_MAX && between(received, synced.readMid, end).length === synced.unread;
+  const hasNoGap = older.length === end - position;
+  if (hasAllUnread || hasNoGap) return [count([...older.slice(-synced.unread), ...newer]), Accuracy.Exact];
+  return [sum, hasRead ? Accuracy.Unknown : Accuracy.Approximate];
+}
+
+function count(unread: Received[]): Counts {
+  return { unread: unread.length, mentions: unread.filter(({ isMention }) => isMention).length };
 }

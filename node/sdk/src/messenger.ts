@@ -107,7 +107,7 @@ export class Messenger extends Session {
     return this.#synchronizer.sync();
   }
 
-  /** Returns the synced list and its token, to be passed as the option `sync` later. It contains message previews. */
+  /** Returns the list as of the last sync, to be passed as the option `sync` later. It contains message previews. */
   exportConversations(): SavedList {
     return this.#synchronizer.list.save();
   }
@@ -213,10 +213,7 @@ export class Messenger extends Session {
     { pinned, muted }: { pinned?: boolean; muted?: boolean },
   ): Promise<void> {
     await this.request("preferences", { ...toTarget(conversation), pinned, muted });
-    this.#synchronizer.predict(conversation, (summary) => ({
-      pinned: pinned ?? summary.pinned,
-      muted: muted ?? summary.muted,
-    }));
+    this.#synchronizer.predict(conversation, { preferences: { pinned, muted } });
   }
 
   /** Call it on each keystroke: it sends at most every 3 s. Returns false if this client is offline. */
@@ -268,19 +265,29 @@ export class Messenger extends Session {
   /** Sends a stored message, an edit or a reaction, and returns its echo. */
   protected async submit(to: Conversation, outgoing: Outgoing): Promise<Message> {
     const { odType, content, mid, id } = outgoing;
+    let stored: Message | undefined;
     const submit = async (frame: Content) => {
       const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
       const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-      return toMessage(echo, this.account);
+      stored = toMessage(echo, this.account);
+      return stored;
     };
     const original = () => this.fetchMessage(to, mid ?? 0);
     const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
-    this.#synchronizer.message(message, this.account);
+    if (stored) this.#synchronizer.message(stored, this.account);
     return message;
   }
 
   /** In a room with hidden history, edits arrive without content. Only members who may read the message can fetch it. */
   protected async complete(event: Event): Promise<Event | undefined> {
+    if (event[0] === "message") {
+      // The list follows the server, which sees neither the text nor the mentions inside a ciphertext.
+      try {
+        return this.e2ee ? await this.e2ee.messages.decryptEvent(event) : event;
+      } finally {
+        this.#synchronizer.message(event[1], this.account);
+      }
+    }
     if (event[0] === "edited" || event[0] === "reaction") {
       const { conversation, mid } = event[1];
       if (mid <= (this.#synchronizer.list.get(conversation)?.clearedMid ?? 0)) return undefined;
@@ -365,11 +372,11 @@ export class Messenger extends Session {
   /** These handlers run before the application's, which therefore see the updated list. */
   #syncOnEvents(synchronizer: Synchronizer): void {
     this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
-    this.on("message", (message) => synchronizer.message(message, this.account));
     this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
     this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
-    for (const name of ["changed", "notice", "revoked", "burned"] as const)
-      this.on(name, () => synchronizer.invalidate());
+    this.on("notice", () => synchronizer.invalidate());
+    for (const name of ["changed", "revoked", "burned"] as const)
+      this.on(name, ({ conversation }) => synchronizer.invalidate(conversation));
   }
 }
 

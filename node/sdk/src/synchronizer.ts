@@ -1,26 +1,18 @@
 // Decides when to sync the conversation list, and runs one sync at a time.
 
-import {
-  afterMessage,
-  afterOwnRead,
-  afterPeerRead,
-  ConversationList,
-  type Prediction,
-  type SavedList,
-} from "./conversation_list.ts";
+import { Accuracy, afterMessage, type Changes, ConversationList, type SavedList } from "./conversation_list.ts";
 import { Code, TimError } from "./errors.ts";
 import type { ConversationSummary, Response } from "./extension.ts";
 import { type Conversation, type Message, OdType } from "./model.ts";
 
-/** The delays before a sync. All triggers within a delay share one. */
-const Delay = {
-  /** Only the server knows the new state. */
-  Unknown: 300,
-  /** The list already shows a prediction. Also the first backoff after a failure. */
-  Predicted: 5000,
+/** The time until the next sync, by the list's accuracy. All triggers within a delay share one sync. */
+const DELAY_MS = {
   /** Recovers from lost events. */
-  Periodic: 60_000,
+  [Accuracy.Exact]: 60_000,
+  [Accuracy.Approximate]: 5000,
+  [Accuracy.Unknown]: 300,
 } as const;
+const BACKOFF_MS = { first: 5000, max: 60_000 } as const;
 const PAGES_MAX = 1000;
 
 interface Host {
@@ -34,6 +26,7 @@ export class Synchronizer {
   #host: Host;
   /** False while offline, and if the application syncs by itself. */
   #isAutomatic = false;
+  #isRunning = false;
   #published: readonly ConversationSummary[];
   #timer?: ReturnType<typeof setTimeout>;
   #dueAt = Infinity;
@@ -74,55 +67,58 @@ export class Synchronizer {
   }
 
   /** The list has changed in a way that cannot be predicted. */
-  invalidate(): void {
-    this.#schedule(Delay.Unknown);
+  invalidate(conversation?: Conversation): void {
+    if (conversation) this.predict(conversation, { isStale: true });
+    this.#schedule(DELAY_MS[Accuracy.Unknown]);
   }
 
-  predict(conversation: Conversation, prediction: Prediction): void {
+  predict(conversation: Conversation, changes: Changes): void {
     if (!this.#isAutomatic) return;
-    this.list.predict(conversation, prediction);
-    this.#schedule(this.list.get(conversation) ? Delay.Predicted : Delay.Unknown);
+    const accuracy = this.list.predict(conversation, changes);
+    // A running sync may still cover the changes, and checks them when it ends.
+    if (!this.#isRunning) this.#schedule(DELAY_MS[accuracy]);
     this.#publish();
   }
 
+  /** Takes the message as the server has stored it, so not decrypted. */
   message(message: Message, me: string): void {
     if (message.odType === OdType.Message) this.predict(message.conversation, afterMessage(message, me));
   }
 
   edited(conversation: Conversation, mid: number): void {
-    if (this.list.get(conversation)?.preview?.mid === mid) this.invalidate();
+    // A running sync may return this message as the preview, from before the edit.
+    if (this.#isRunning || mid >= (this.list.get(conversation)?.preview?.mid ?? Infinity)) this.invalidate();
   }
 
   read(conversation: Conversation, account: string, mid: number, me: string): void {
-    if (account === me) {
-      this.predict(conversation, afterOwnRead(mid));
-      if (this.list.get(conversation)?.unread) this.invalidate();
-    } else if (account === conversation.account) {
-      this.predict(conversation, afterPeerRead(mid));
-    }
+    if (account === me) this.predict(conversation, { readMid: mid });
+    else if (account === conversation.account) this.predict(conversation, { peerReadMid: mid });
   }
 
   async #run(): Promise<void> {
     this.#queued = undefined;
     this.#cancelTimer();
-    const { predicted } = this.list;
+    this.#isRunning = true;
+    this.list.beginSync();
     try {
       for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {
         const response = await this.#fetch();
         more = response.more ?? false;
         this.list.apply(response);
-        if (!more) this.list.confirm(predicted);
+        if (!more) this.list.completeSync();
         this.#publish();
       }
       this.#failures = this.#backoffUntil = 0;
-      this.#schedule(Delay.Periodic);
+      this.#schedule(DELAY_MS[this.list.accuracy]);
     } catch (error) {
-      const backoff = Math.min(Delay.Predicted * 2 ** this.#failures++, Delay.Periodic);
+      const backoff = Math.min(BACKOFF_MS.first * 2 ** this.#failures++, BACKOFF_MS.max);
       if (error instanceof TimError && error.kind === "unsupported") this.stop();
       this.#backoffUntil = performance.now() + backoff;
       this.#cancelTimer();
       this.#schedule(backoff);
       throw error;
+    } finally {
+      this.#isRunning = false;
     }
   }
 

@@ -86,6 +86,22 @@ test("a server without command 98 fails the new calls and serves the old ones", 
   assert.deepEqual([errors, client.state], [["unsupported"], "online"]);
 });
 
+test("the list follows an encrypted message as the server has stored it", async (context) => {
+  const encryption = { load: async () => undefined };
+  const { client, login } = setUp(context, { sync: true, device: { id: "phone" }, encryption });
+  void client.connect();
+  const [socket] = await login();
+  socket.answer();
+  await new Promise(setImmediate);
+  socket.push([98], { id: 1, conversations: [{ key: "a", peer: "a", timestamp: 0, encrypted: true }], token: "1" });
+  const received = new Promise((resolve) => client.on("message", resolve));
+  const content = { dataString: "[Encrypted message]", dataBinary: "AA==", extend: { e2: "1", "tim.mentions": "me" } };
+  socket.push([218, 0, 0, 0, 7], { msType: 2, odType: 1, id: 1, mid: 1, fromTid: { node: "a" }, ...content });
+  assert.equal((await received).unreadable.reason, "deviceNotReady");
+  const [{ unread, mentions, preview }] = client.conversations;
+  assert.deepEqual([unread, mentions, preview.text], [1, 1, content.dataString]);
+});
+
 test("typing is throttled, and invalid numbers never reach the server", async (context) => {
   const { client, login } = setUp(context, { extensions: true });
   void client.connect();

@@ -2,13 +2,15 @@
 import { toSummary } from "./extension.js";
 import { conversationId, mentionsAccount } from "./model.js";
 const UNREAD_MAX = 100;
-const PREDICTIONS_MAX = 1000;
+const REPLICATED_MID_MIN = 2 ** 32;
+export const Accuracy = { Exact: 0, Approximate: 1, Unknown: 2 };
 export class ConversationList {
 #account;
 #token;
+#wire = new Map();
 #synced = new Map();
-#predictions = [];
-#predicted = 0;
+#changes = new Map();
+#duringSync = new Map();
 #view = new Map();
 #sorted;
 constructor(saved) {
@@ -28,14 +30,14 @@ get items() {
 this.#sorted ??= [...this.#view.values()].sort((a, b) => Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1));
 return this.#sorted;
 }
-get predicted() {
-return this.#predicted;
+get accuracy() {
+return [...this.#changes.keys()].reduce((worst, id) => worse(worst, this.#project(id)[1]), Accuracy.Exact);
 }
 get(conversation) {
 return this.#view.get(conversationId(conversation));
 }
 save() {
-const items = [...this.#synced.values()].map(({ wire }) => wire);
+const items = [...this.#wire.values()].map(({ wire }) => wire);
 return { version: 1, account: this.#account, token: this.#token, items };
 }
 setAccount(account) {
@@ -45,61 +47,127 @@ this.#account = account;
 }
 clear() {
 this.#token = undefined;
-this.#synced.clear();
+this.#wire.clear();
 if (this.#view.size > 0)
 this.#rebuild();
 }
 apply({ conversations = [], removed = [], token }) {
 for (const key of removed)
-this.#synced.delete(key);
+this.#wire.delete(key);
 for (const wire of conversations)
-this.#synced.set(wire.key, { wire, summary: toSummary(wire, this.#account) });
+this.#wire.set(wire.key, { wire, summary: toSummary(wire, this.#account) });
 this.#token = token ?? this.#token;
 if (conversations.length + removed.length > 0)
 this.#rebuild();
 }
-predict(conversation, prediction) {
+predict(conversation, changes) {
 const id = conversationId(conversation);
-this.#predictions.push({ number: ++this.#predicted, id, prediction });
-if (this.#predictions.length > PREDICTIONS_MAX)
-this.#predictions.shift();
-this.#overlay(id, prediction);
+for (const all of [this.#changes, this.#duringSync])
+all.set(id, merge(all.get(id), changes));
+return this.#update(id);
 }
-confirm(predicted) {
-const count = this.#predictions.length;
-this.#predictions = this.#predictions.filter(({ number }) => number > predicted);
-if (this.#predictions.length < count)
-this.#rebuild();
+beginSync() {
+this.#duringSync.clear();
+}
+completeSync() {
+for (const [id, { received = [], isStale }] of this.#changes) {
+const synced = this.#synced.get(id);
+const unread = synced?.unread && !isStale ? between(received, synced.readMid, endOf(synced)) : [];
+if (unread.length === 0 && !this.#duringSync.has(id))
+this.#changes.delete(id);
+else
+this.#changes.set(id, merge({ received: unread }, this.#duringSync.get(id)));
+this.#update(id);
+}
 }
 #rebuild() {
-this.#view = new Map([...this.#synced.values()].map(({ summary }) => [conversationId(summary.conversation), summary]));
-for (const { id, prediction } of this.#predictions)
-this.#overlay(id, prediction);
+this.#synced = new Map([...this.#wire.values()].map(({ summary }) => [conversationId(summary.conversation), summary]));
+this.#view = new Map(this.#synced);
+for (const id of this.#changes.keys())
+this.#update(id);
 this.#sorted = undefined;
 }
-#overlay(id, prediction) {
-const summary = this.#view.get(id);
-const changes = summary && prediction(summary);
+#project(id) {
+const [synced, changes] = [this.#synced.get(id), this.#changes.get(id)];
 if (!changes)
-return;
-this.#view.set(id, { ...summary, ...changes });
+return [synced, Accuracy.Exact];
+return synced ? project(synced, changes) : [undefined, Accuracy.Unknown];
+}
+#update(id) {
+const [[summary, accuracy], shown] = [this.#project(id), this.#view.get(id)];
+if (summary && Object.entries(summary).some(([name, value]) => value !== shown?.[name])) {
+this.#view.set(id, summary);
 this.#sorted = undefined;
+}
+return accuracy;
 }
 }
 export function afterMessage(message, me) {
-const preview = { ...message, data: undefined };
-return (summary) => {
-if (preview.mid <= (summary.preview?.mid ?? 0))
-return undefined;
-const isUnread = preview.from !== me && preview.mid > summary.readMid;
-const unread = isUnread ? Math.min(summary.unread + 1, UNREAD_MAX) : 0;
-const mentions = isUnread ? Math.min(summary.mentions + Number(mentionsAccount(message, me)), unread) : 0;
-return { preview, unread, mentions, timestamp: Math.max(summary.timestamp, preview.timestamp) };
+const [{ mid, from }, preview] = [message, { ...message, data: undefined }];
+if (from === me)
+return { preview, sentMid: mid };
+return { preview, received: [{ mid, isMention: mentionsAccount(message, me) }] };
+}
+const worse = (a, b) => (a > b ? a : b);
+const endOf = ({ preview, clearedMid }) => Math.max(preview?.mid ?? 0, clearedMid);
+const between = (messages, after, upTo = Infinity) => messages.filter(({ mid }) => mid > after && mid <= upTo);
+function merge(earlier = {}, later = {}) {
+const highest = (name) => Math.max(earlier[name] ?? 0, later[name] ?? 0);
+const byMid = new Map([...(earlier.received ?? []), ...(later.received ?? [])].map((each) => [each.mid, each]));
+const received = between([...byMid.values()], highest("sentMid")).sort((a, b) => a.mid - b.mid);
+return {
+preview: (later.preview?.mid ?? 0) > (earlier.preview?.mid ?? 0) ? later.preview : earlier.preview,
+received: received.slice(-UNREAD_MAX),
+sentMid: highest("sentMid"),
+readMid: highest("readMid"),
+peerReadMid: highest("peerReadMid"),
+preferences: {
+pinned: later.preferences?.pinned ?? earlier.preferences?.pinned,
+muted: later.preferences?.muted ?? earlier.preferences?.muted,
+},
+isStale: earlier.isStale || later.isStale,
 };
 }
-export function afterOwnRead(mid) {
-return ({ readMid, preview }) => mid > readMid ? { readMid: mid, ...(mid >= (preview?.mid ?? 0) && { unread: 0, mentions: 0 }) } : undefined;
+function project(synced, changes) {
+const { readMid = 0, peerReadMid = 0, preferences, isStale } = changes;
+const preview = changes.preview && changes.preview.mid > endOf(synced) ? changes.preview : undefined;
+let [counts, accuracy] = countUnread(synced, changes);
+const isReplicated = Math.max(changes.preview?.mid ?? 0, readMid, peerReadMid) >= REPLICATED_MID_MIN;
+const hasRequest = synced.contact === "incoming" || synced.contact === "outgoing";
+if (isReplicated || (preview && hasRequest))
+accuracy = worse(accuracy, Accuracy.Approximate);
+if (isStale || (preview && synced.invited))
+accuracy = Accuracy.Unknown;
+const summary = {
+...synced,
+...counts,
+...(preview && { preview, timestamp: Math.max(synced.timestamp, preview.timestamp) }),
+readMid: Math.max(synced.readMid, readMid),
+peerReadMid: Math.max(synced.peerReadMid, peerReadMid),
+pinned: preferences?.pinned ?? synced.pinned,
+muted: preferences?.muted ?? synced.muted,
+};
+return [summary, accuracy];
 }
-export function afterPeerRead(mid) {
-return ({ peerReadMid }) => (mid > peerReadMid ? { peerReadMid: mid } : undefined);
+function countUnread(synced, changes) {
+const { received = [], sentMid = 0, readMid = 0 } = changes;
+const [end, position, hasRead] = [endOf(synced), Math.max(synced.readMid, readMid), readMid > synced.readMid];
+const newer = between(received, Math.max(end, position));
+const countsOnlyNewer = synced.unread === 0 || sentMid > end || (hasRead && readMid >= end) || newer.length === UNREAD_MAX;
+if (countsOnlyNewer)
+return [count(newer), Accuracy.Exact];
+const unread = Math.min(synced.unread + newer.length, UNREAD_MAX);
+const sum = { unread, mentions: Math.min(synced.mentions + count(newer).mentions, unread) };
+const keepsMentions = synced.mentions === 0 || synced.unread + newer.length <= UNREAD_MAX;
+if (!hasRead && keepsMentions)
+return [sum, Accuracy.Exact];
+const older = between(received, position, end);
+const hasAllUnread = synced.unread < UNREAD_MAX && between(received, synced.readMid, end).length === synced.unread;
+const hasNoGap = older.length === end - position;
+if (hasAllUnread || hasNoGap)
+return [count([...older.slice(-synced.unread), ...newer]), Accuracy.Exact];
+return [sum, hasRead ? Accuracy.Unknown : Accuracy.Approximate];
+}
+function count(unread) {
+return { unread: unread.length, mentions: unread.filter(({ isMention }) => isMention).length };
 }

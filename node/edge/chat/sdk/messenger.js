@@ -130,10 +130,7 @@ return positions;
 }
 async setPreferences(conversation, { pinned, muted }) {
 await this.request("preferences", { ...toTarget(conversation), pinned, muted });
-this.#synchronizer.predict(conversation, (summary) => ({
-pinned: pinned ?? summary.pinned,
-muted: muted ?? summary.muted,
-}));
+this.#synchronizer.predict(conversation, { preferences: { pinned, muted } });
 }
 sendTyping(conversation) {
 if (this.state !== "online")
@@ -172,17 +169,28 @@ return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
 }
 async submit(to, outgoing) {
 const { odType, content, mid, id } = outgoing;
+let stored;
 const submit = async (frame) => {
 const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
 const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-return toMessage(echo, this.account);
+stored = toMessage(echo, this.account);
+return stored;
 };
 const original = () => this.fetchMessage(to, mid ?? 0);
 const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
-this.#synchronizer.message(message, this.account);
+if (stored)
+this.#synchronizer.message(stored, this.account);
 return message;
 }
 async complete(event) {
+if (event[0] === "message") {
+try {
+return this.e2ee ? await this.e2ee.messages.decryptEvent(event) : event;
+}
+finally {
+this.#synchronizer.message(event[1], this.account);
+}
+}
 if (event[0] === "edited" || event[0] === "reaction") {
 const { conversation, mid } = event[1];
 if (mid <= (this.#synchronizer.list.get(conversation)?.clearedMid ?? 0))
@@ -264,11 +272,11 @@ return httpUrl(this.url, `./${path.replace(/^\//, "")}`);
 }
 #syncOnEvents(synchronizer) {
 this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
-this.on("message", (message) => synchronizer.message(message, this.account));
 this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
 this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
-for (const name of ["changed", "notice", "revoked", "burned"])
-this.on(name, () => synchronizer.invalidate());
+this.on("notice", () => synchronizer.invalidate());
+for (const name of ["changed", "revoked", "burned"])
+this.on(name, ({ conversation }) => synchronizer.invalidate(conversation));
 }
 }
 function requireIntegers(fields) {

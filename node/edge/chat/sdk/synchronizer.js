@@ -1,17 +1,19 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-import { afterMessage, afterOwnRead, afterPeerRead, ConversationList, } from "./conversation_list.js";
+import { Accuracy, afterMessage, ConversationList } from "./conversation_list.js";
 import { Code, TimError } from "./errors.js";
 import { OdType } from "./model.js";
-const Delay = {
-Unknown: 300,
-Predicted: 5000,
-Periodic: 60_000,
+const DELAY_MS = {
+[Accuracy.Exact]: 60_000,
+[Accuracy.Approximate]: 5000,
+[Accuracy.Unknown]: 300,
 };
+const BACKOFF_MS = { first: 5000, max: 60_000 };
 const PAGES_MAX = 1000;
 export class Synchronizer {
 list;
 #host;
 #isAutomatic = false;
+#isRunning = false;
 #published;
 #timer;
 #dueAt = Infinity;
@@ -43,14 +45,17 @@ this.#tail = this.#queued.catch(() => { });
 }
 return this.#queued;
 }
-invalidate() {
-this.#schedule(Delay.Unknown);
+invalidate(conversation) {
+if (conversation)
+this.predict(conversation, { isStale: true });
+this.#schedule(DELAY_MS[Accuracy.Unknown]);
 }
-predict(conversation, prediction) {
+predict(conversation, changes) {
 if (!this.#isAutomatic)
 return;
-this.list.predict(conversation, prediction);
-this.#schedule(this.list.get(conversation) ? Delay.Predicted : Delay.Unknown);
+const accuracy = this.list.predict(conversation, changes);
+if (!this.#isRunning)
+this.#schedule(DELAY_MS[accuracy]);
 this.#publish();
 }
 message(message, me) {
@@ -58,43 +63,43 @@ if (message.odType === OdType.Message)
 this.predict(message.conversation, afterMessage(message, me));
 }
 edited(conversation, mid) {
-if (this.list.get(conversation)?.preview?.mid === mid)
+if (this.#isRunning || mid >= (this.list.get(conversation)?.preview?.mid ?? Infinity))
 this.invalidate();
 }
 read(conversation, account, mid, me) {
-if (account === me) {
-this.predict(conversation, afterOwnRead(mid));
-if (this.list.get(conversation)?.unread)
-this.invalidate();
-}
-else if (account === conversation.account) {
-this.predict(conversation, afterPeerRead(mid));
-}
+if (account === me)
+this.predict(conversation, { readMid: mid });
+else if (account === conversation.account)
+this.predict(conversation, { peerReadMid: mid });
 }
 async #run() {
 this.#queued = undefined;
 this.#cancelTimer();
-const { predicted } = this.list;
+this.#isRunning = true;
+this.list.beginSync();
 try {
 for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {
 const response = await this.#fetch();
 more = response.more ?? false;
 this.list.apply(response);
 if (!more)
-this.list.confirm(predicted);
+this.list.completeSync();
 this.#publish();
 }
 this.#failures = this.#backoffUntil = 0;
-this.#schedule(Delay.Periodic);
+this.#schedule(DELAY_MS[this.list.accuracy]);
 }
 catch (error) {
-const backoff = Math.min(Delay.Predicted * 2 ** this.#failures++, Delay.Periodic);
+const backoff = Math.min(BACKOFF_MS.first * 2 ** this.#failures++, BACKOFF_MS.max);
 if (error instanceof TimError && error.kind === "unsupported")
 this.stop();
 this.#backoffUntil = performance.now() + backoff;
 this.#cancelTimer();
 this.#schedule(backoff);
 throw error;
+}
+finally {
+this.#isRunning = false;
 }
 }
 async #fetch() {
