@@ -32,6 +32,7 @@ pub mod backlog;
 pub mod backoff;
 pub mod border;
 pub mod change;
+pub mod change_log;
 pub mod control;
 pub mod conversation;
 pub mod cursor_sets;

@@ -169,6 +169,12 @@ pub enum Rank {
 }
 
 impl Room {
+    /// Estimates its size in memory, for the limits of caches.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + postcard::experimental::serialized_size(self).unwrap_or(MAX_PROFILE_BYTES)
+    }
+
     /// Returns whether the room mirrors an external member list. Only the system changes a mirror's members, and it has
     /// no leaders.
     #[must_use]

@@ -100,6 +100,14 @@ impl Token {
         }
     }
 
+    /// [`Self::reconcile`] for the conversations with these keys. The token must be current for all others.
+    pub fn reconcile_part(&mut self, keys: impl Iterator<Item = Key>, items: &[Item]) -> Changes {
+        let mut part = Self(keys.filter_map(|key| self.0.remove_entry(&key)).collect());
+        let changes = part.reconcile(items);
+        self.0.extend(part.0);
+        changes
+    }
+
     /// Records that the client has an item in its present state. Returns whether it had an earlier one.
     pub fn cover(&mut self, item: &Item) -> bool {
         self.0.insert(item.key, item.fingerprint).is_some()
@@ -202,6 +210,34 @@ mod tests {
             }
             while !client.page(&server, 7).is_empty() {}
             prop_assert_eq!(client.list, server);
+        }
+
+        #[test]
+        fn reconciling_a_superset_of_the_changed_keys_equals_reconciling_all(
+            conversations in prop::collection::vec(
+                (prop::option::of(0..3_u32), prop::option::of(0..3_u32), any::<[bool; 2]>(), 0..5_i64),
+                0..30,
+            ),
+        ) {
+            let (mut whole, mut items, mut keys) = (Token::default(), Vec::<Item>::new(), Vec::new());
+            for (number, (known, present, [pinned, is_extra], time)) in (0..).zip(conversations) {
+                let with = |fingerprint| item(number, fingerprint, pinned, time);
+                if let Some(known) = known {
+                    whole.cover(&with(known));
+                }
+                items.extend(present.map(with));
+                if known != present || is_extra {
+                    keys.push(with(0).key);
+                }
+            }
+            let (mut part, mut some) = (whole.clone(), items.clone());
+            some.retain(|item| keys.contains(&item.key));
+            let resolve = |Changes { removed, pending }, items: &[Item]| {
+                (removed, Vec::from_iter(pending.into_iter().map(|index| items[index])))
+            };
+            let expected = resolve(whole.reconcile(&items), &items);
+            let found = resolve(part.reconcile_part(keys.into_iter(), &some), &some);
+            prop_assert_eq!((found, part), (expected, whole));
         }
 
         #[test]
