@@ -2,16 +2,20 @@
 //!
 //! Load is counted in distinct conversations: a few clients that each await their acknowledgement would only be slowed down.
 
+use crate::map::HomePlacement;
 use crate::time::Moment;
 
 const WINDOW_MS: u64 = 100;
 /// Every commit causes an acknowledgement and a delivery at each node, so the interval grows with the cluster.
 const INTERVAL_PER_NODE_MS: u64 = 2;
 
+/// A SQLite file counts as busy at this many times the load. Its commits cost no server any time, so waiting saves less.
+const FILE_LOAD_FACTOR: usize = 5;
+
 /// When and how long a home waits between transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PacingConfig {
-    /// A database is busy if all its writers together commit to this many conversations in 100 ms.
+    /// A database server is busy if all its writers together commit to this many conversations in 100 ms.
     pub busy_conversations: usize,
     /// Longest time from the start of one transaction to that of the next, in milliseconds.
     pub interval_max_ms: u64,
@@ -58,13 +62,17 @@ impl Pacing {
     pub(super) fn interval_ms(
         &self,
         now: Moment,
-        writers: usize,
+        (homes, writers): (HomePlacement, usize),
         nodes: usize,
         config: &PacingConfig,
     ) -> u64 {
         let [current, previous] = self.counts_at(now);
         let conversations = current.max(previous);
-        if conversations < 2 || conversations * writers < config.busy_conversations {
+        let busy = match homes {
+            HomePlacement::PerDatabase => config.busy_conversations * FILE_LOAD_FACTOR,
+            HomePlacement::PerConversation => config.busy_conversations,
+        };
+        if conversations < 2 || conversations * writers < busy {
             return 0;
         }
         let for_peers = (nodes as u64 * INTERVAL_PER_NODE_MS).min(config.interval_max_ms / 2);

@@ -92,9 +92,10 @@ impl Home {
             .filter(|database| !database.ready.is_empty())
             .and_then(|database| {
                 let (writers, nodes) = (self.homes.writers(name), self.view.nodes().len());
-                let interval_ms = database
-                    .pacing
-                    .interval_ms(now, writers, nodes, &self.config.pacing);
+                let interval_ms =
+                    database
+                        .pacing
+                        .interval_ms(now, (homes, writers), nodes, &self.config.pacing);
                 let is_large = self.queued >= self.config.max_batch / 4;
                 database.may_start(limit, if is_large { 0 } else { interval_ms }, &self.config)
             })

@@ -40,3 +40,14 @@ fn only_a_database_with_many_active_conversations_is_paced() {
     assert_eq!(interval_after(&many, 15, 0), 20);
     assert_eq!(interval_after(&many, 4, 200), 204);
 }
+
+#[test]
+fn sqlite_file_is_paced_from_five_times_the_load() {
+    let (mut pacing, config) = (crate::home::pacing::Pacing::default(), Config::default().pacing);
+    for conversations in 1..=200 {
+        pacing.count(Moment(0), None);
+        let is_paced = |homes| pacing.interval_ms(Moment(0), (homes, 1), 1, &config) > 0;
+        assert_eq!(is_paced(HomePlacement::PerConversation), conversations >= 40);
+        assert_eq!(is_paced(HomePlacement::PerDatabase), conversations >= 200);
+    }
+}
