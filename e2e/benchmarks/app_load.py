@@ -25,7 +25,8 @@ RUN_SECONDS_MAX = 3_600
 # For this long after its start or a view change, a node answers every sync from the database.
 STARTUP_SECONDS = 45
 # With offline notices, the logouts after one run would notify all friends during the next.
-CONFIG = "sessions.offline_notices = false\nsearch.requests_per_minute = 0\n"
+# An overloaded node would otherwise resend a message whose confirmation it has yet to read, which fails the run.
+CONFIG = "sessions.confirm_timeout_millis = 60000\nsessions.offline_notices = false\nsearch.requests_per_minute = 0\n"
 
 
 @dataclass(frozen=True)
@@ -70,7 +71,8 @@ class Server:
 
     def prepare(self) -> None:
         """Creates the missing accounts, friendships and rooms, and fills the nodes' caches."""
-        self.generate("--clients bare --rate 1 --duration 1ms", lambda: None)
+        # PostgreSQL keeps the plans that it makes for an empty table, so there must be read positions before it is analysed.
+        self.generate("--clients predicting --rate 100 --duration 1s", lambda: None)
         for database in self.databases:
             # Otherwise autovacuum and the checkpointer would do this during a measurement.
             database.sql("VACUUM ANALYZE")
